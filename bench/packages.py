@@ -5,7 +5,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from admin.stack.jars import home
+from sluicemq.configuration.cache_folder import home
 
 AMQTT = "amqtt==0.12.2"
 """A broker and a client. It requires an older websockets than the gateway does."""

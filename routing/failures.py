@@ -3,10 +3,8 @@
 import re
 from dataclasses import dataclass
 
+from sluicemq.router_steps.columns.fences import FENCED
 from sluicemq.telemetry.spark_job import is_out_of_memory, with_remedy
-
-FENCED = "the route table is older than the fence at"
-"""Followed by the fence's partition and offset."""
 
 _FENCED = re.compile(rf"{FENCED} \d+:\d+")
 _MISSING_TOPIC = re.compile(r"Topic (\S+) not present in metadata after")
@@ -14,7 +12,7 @@ _EXPIRED = re.compile(r"Expiring \d+ record\(s\) for (\S+)-\d+:")
 _TOO_LARGE = re.compile(r"RecordTooLargeException|RecordBatchTooLargeException")
 _PYTHON_ERROR = re.compile(r'^( *)  File ".*\n(?:\1 .*\n)*\1(\S.*)', re.M)
 """The frames of a traceback, and the exception after them."""
-_OWN_ERROR = re.compile(r"^(?:routing|sluicemq.kafka_io)\.errors\.\w+: ")
+_OWN_ERROR = re.compile(r"^(?:routing|sluicemq\.\w+)\.errors\.\w+: ")
 _SUMMARY_CHARACTERS = 2_000
 """Enough for a cause and its remedy; Spark can put a whole plan on one line."""
 

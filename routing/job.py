@@ -21,7 +21,7 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 
 from routing.access import check_router_access
-from routing.errors import HooksError, RoutingError
+from routing.errors import HooksError
 from routing.hooks.configuration import HooksConfiguration
 from routing.hooks.failure_log import FailureLog
 from routing.hooks.hooks import Hooks
@@ -58,6 +58,7 @@ from sluicemq.router_steps.drops import Keep, reported_to, uncounted
 from sluicemq.router_steps.routed import ReroutedRange
 from sluicemq.routes.connection_options import connection_options
 from sluicemq.routes.datasource import SHAPES_SEPARATOR, MqttRoutes, default_snapshot_dir
+from sluicemq.routes.errors import RoutingError
 from sluicemq.routes.kafka import RouteLog
 from sluicemq.routes.sources import register_sources
 from sluicemq.telemetry.background import exiting_on_failure

@@ -8,7 +8,7 @@ lambda (I24): the generators of rules and of candidates, and the join.
 from collections.abc import Collection, Mapping, Sequence
 from typing import Protocol
 
-from pyspark.sql import Column, DataFrame
+from pyspark.sql import DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from routing.size_guard import DEFAULT_LIMITS, SizeLimits, drop_oversize
@@ -17,16 +17,10 @@ from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 from sluicemq.formats.topics import Shape
-from sluicemq.router_steps.candidates import explode_candidates, route_key
-from sluicemq.router_steps.columns.caching import built_once
 from sluicemq.router_steps.drops import Keep, uncounted
 from sluicemq.router_steps.publishes import has_room, read_publishes
 from sluicemq.router_steps.routed import ReroutedRange, address_records
-from sluicemq.router_steps.targets import join_routes
-
-_COMPARED_HITS = 8
-"""For some seconds after a rollover, new routes are both in the table and in-band. Comparing a few spares Kafka and
-the consumers a second copy of each message; comparing thousands would take quadratic time."""
+from sluicemq.router_steps.targets import find_targets
 
 
 class RouteHooks(Protocol):
@@ -89,7 +83,7 @@ def route(
         messages = hooks.to_route(publishes, exact_guard, topics.hooked)
         if limits.routed < LARGEST_RECORD_BYTES and not exact_guard:  # hooks apply only that limit
             messages = messages.where(has_room(False, limits.routed))
-        has_rules = hooks.makes_more if hasattr(hooks, "makes_more") else hooks.has_rules  # its earlier name
+        has_rules = hooks.has_rules
         kafka_topics = hooks.kafka_topics | {topics.hooked}
     if exact_guard:  # until then, the limit is above any gateway's
         # Measured once, but dropped after the join: without a target, nobody misses the message.
@@ -103,25 +97,5 @@ def route(
             records = keep(records, ~is_lost, MISSING_TOPIC)
         return drop_oversize(records, limits.rule_topics, keep if exact_guard else uncounted)
 
-    targets = _targets(messages, routes, shapes, kafka_topics, fences_from)
+    targets = find_targets(messages, routes, shapes, kafka_topics, fences_from)
     return address_records(targets, topics, generation, quarantine, has_rules, kafka_topics, backlog, drop)
-
-
-def _targets(
-    messages: DataFrame,
-    routes: DataFrame,
-    shapes: Sequence[Shape],
-    kafka_topics: Collection[str],
-    fences_from: Mapping[int, int] | None,
-) -> DataFrame:
-    candidates = explode_candidates(messages.withColumn("few_hits", _few_hits()), shapes)
-    return join_routes(candidates, routes, kafka_topics, fences_from, "few_hits", route_key())
-
-
-@built_once
-def _few_hits() -> Column:
-    return F.when(F.size("hits") <= _COMPARED_HITS, F.col("hits"))
-
-
-Hooking = RouteHooks
-"""Its name in earlier releases."""

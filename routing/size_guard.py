@@ -6,7 +6,6 @@ from dataclasses import dataclass, field
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from routing.errors import RouteTableError
 from sluicemq.columns.headers import header_bytes
 from sluicemq.contracts.drop_record import OVERSIZE
 from sluicemq.contracts.kafka_topics import KafkaTopics
@@ -16,6 +15,7 @@ from sluicemq.kafka_config.errors import KafkaNotReadyError
 from sluicemq.kafka_io import Kafka
 from sluicemq.kafka_io.record_limits import record_limits
 from sluicemq.router_steps.drops import Keep, uncounted
+from sluicemq.routes.errors import RouteTableError
 
 
 @dataclass(frozen=True)

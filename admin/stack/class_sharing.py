@@ -5,8 +5,8 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
-from admin.stack.jars import home
 from admin.stack.java import find_java
+from sluicemq.configuration.cache_folder import home
 
 MAKING_VARIABLE = "SLUICEMQ_MAKE_CLASS_ARCHIVE"
 """Names the component whose JVM writes its archive on exit."""

@@ -1,7 +1,8 @@
 """Downloads the jars of the Kafka broker and Spark's Kafka connector into a per-user cache.
 
 PySpark's bundled Ivy resolves `ivy.xml`, and `ivy-delta.xml` for Delta Lake. `python -m admin.stack.jars [delta]`
-fetches them in advance, as `make venv` does. This module never imports PySpark.
+fetches them in advance, as `make venv` does. `sluicemq.spark.session` finds the connector in the same cache. This
+module never imports PySpark.
 """
 
 import argparse
@@ -21,6 +22,7 @@ from pathlib import Path
 
 from admin.errors import AdminError, UsageError, exit_status_of
 from admin.stack.java import find_java
+from sluicemq.configuration.cache_folder import home
 from sluicemq.kafka_config.connection import KafkaConnection
 from sluicemq.kafka_config.security import AwsIamLogin
 
@@ -34,14 +36,6 @@ SPARK_SERIES = "4.3"
 KAFKA_VERSION_VARIABLE = "SLUICEMQ_KAFKA_VERSION"
 ATTEMPTS = 3
 """Downloads are often interrupted. Ivy keeps completed files, so retries get through a flaky network."""
-
-
-def home() -> Path:
-    """Return the download cache: SLUICEMQ_HOME, or else `sluicemq` in the user's cache folder."""
-    if given := os.environ.get("SLUICEMQ_HOME"):
-        return Path(given)
-    cache = os.environ.get("XDG_CACHE_HOME")
-    return (Path(cache) if cache else Path.home() / ".cache") / "sluicemq"
 
 
 def kafka_version() -> str:

@@ -12,9 +12,10 @@ from pathlib import Path
 
 from admin.errors import AdminError
 from admin.stack.class_sharing import use_archive
-from admin.stack.jars import connector_jars, home, unwritable_cache
+from admin.stack.jars import connector_jars, unwritable_cache
 from admin.stack.java import find_java
 from admin.stack.process import SAFE_IMPORTS
+from sluicemq.configuration.cache_folder import home
 
 ARCHIVE = "router"
 """The class archive of every job: one file, whose pages all JVMs of a stack share."""

@@ -16,7 +16,6 @@ from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame, Row, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from routing.errors import RoutingError
 from routing.failures import Failure
 from routing.hooks.hooks import Hooks
 from routing.hooks.reports import KAFKA_ONLY
@@ -30,6 +29,7 @@ from sluicemq.kafka_config.errors import KafkaIOError
 from sluicemq.kafka_io import KafkaConnection
 from sluicemq.replay.records import read_range
 from sluicemq.router_steps.publishes import read_publishes
+from sluicemq.routes.errors import RoutingError
 from sluicemq.routes.kafka import RouteLog
 
 SEARCHED_RECORDS = 100_000

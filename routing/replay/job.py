@@ -15,7 +15,6 @@ from typing import Any
 from pyspark.errors import PySparkException
 from pyspark.sql import SparkSession
 
-from routing.errors import RoutingError
 from routing.failures import Failure
 from routing.replay.run import ReplayRequest, run_replay
 from sluicemq.configuration.arguments import parse_configured
@@ -31,6 +30,7 @@ from sluicemq.replay.replay import Replay, replayed
 from sluicemq.replay.table import ChosenTable, choose_table
 from sluicemq.router_steps.explained import explain_clients, explain_targets
 from sluicemq.routes.assumptions import Assumptions
+from sluicemq.routes.errors import RoutingError
 from sluicemq.telemetry.background import exiting_on_failure
 from sluicemq.telemetry.spark_job import log_spark_errors
 

@@ -15,7 +15,6 @@ from typing import Any
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 
-from routing.errors import ReplayError
 from routing.pipeline import route
 from routing.records import sink_options, stream_publishes, write_records
 from routing.size_guard import SizeLimits
@@ -29,6 +28,7 @@ from sluicemq.replay.records import read_archive, read_range
 from sluicemq.replay.replay import GENERATION, replayed
 from sluicemq.replay.table import choose_table, shapes_of_routes
 from sluicemq.routes.assumptions import Assumptions
+from sluicemq.routes.errors import ReplayError
 from sluicemq.routes.kafka import RouteLog
 
 _FILE, _ROUTES, _CHECKPOINT = "replay.json", "routes", "query"

@@ -1,12 +1,12 @@
 """Keeps the cluster informed of the active router's transformations (ADR 64)."""
 
-from routing.errors import RouteTableError
 from routing.supervision.hooks_file import HooksFile
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.kafka_config.errors import KafkaNotReadyError
 from sluicemq.kafka_io import Kafka, KafkaException
 from sluicemq.kafka_io.topics import TopicRejectedError
 from sluicemq.kafka_io.transformations import announce_transformations, create_hooked_topic
+from sluicemq.routes.errors import RouteTableError
 
 
 class Announcer:

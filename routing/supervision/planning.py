@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
-from routing.errors import CheckpointError, LogTruncatedError, RouteTableError
+from routing.errors import CheckpointError
 from routing.failures import Failure
 from routing.records import BLOCK_SECONDS, block_seconds
 from routing.supervision.checkpoints import committed_offsets, position_on_disk
@@ -24,6 +24,7 @@ from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.topics import Shape
 from sluicemq.kafka_config.errors import PartitionsChangedError
 from sluicemq.kafka_io import Kafka
+from sluicemq.routes.errors import LogTruncatedError, RouteTableError
 from sluicemq.routes.kafka import RouteLog
 
 REFRESH_SECONDS = 2.0

@@ -6,8 +6,9 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from routing.errors import RouterFailedError, RouteTableError
+from routing.errors import RouterFailedError
 from routing.supervision.jvm import Jvm
+from sluicemq.routes.errors import RouteTableError
 from sluicemq.telemetry.spark_job import NO_CONNECTOR
 
 EXECUTOR_SECONDS = 60.0

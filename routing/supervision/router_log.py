@@ -2,7 +2,7 @@
 
 from contextlib import suppress
 
-from routing.errors import CheckpointError, RouteTableError
+from routing.errors import CheckpointError
 from routing.supervision.generations import Position
 from sluicemq.contracts import typed_json
 from sluicemq.contracts.kafka_topics import KafkaTopics
@@ -13,6 +13,7 @@ from sluicemq.kafka_config.errors import KafkaNotReadyError
 from sluicemq.kafka_io import Kafka, KafkaException
 from sluicemq.kafka_io.topics import TopicRejectedError, create_topics, partition_count
 from sluicemq.kafka_io.writing import driver_writer
+from sluicemq.routes.errors import RouteTableError
 from sluicemq.routes.kafka import RouteLog
 
 

@@ -29,7 +29,7 @@ from pyspark.errors import PySparkException
 from pyspark.sql.streaming.query import StreamingQuery
 
 from routing.access import check_router_access
-from routing.errors import HooksError, QueryError, RouterFailedError, RouteTableError
+from routing.errors import HooksError, QueryError, RouterFailedError
 from routing.failures import Failure
 from routing.report_log import ReportLog
 from routing.supervision.announcer import Announcer
@@ -46,6 +46,7 @@ from sluicemq.kafka_config.timeouts import Backoff, round_trip
 from sluicemq.kafka_io import Kafka
 from sluicemq.kafka_io.drain_barrier import DrainBarrier
 from sluicemq.kafka_io.shared_clients import shared_clients
+from sluicemq.routes.errors import RouteTableError
 from sluicemq.telemetry.jvm_signals import JVM_ERRORS
 from sluicemq.telemetry.spark_job import JVM_GONE
 

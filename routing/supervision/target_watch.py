@@ -8,11 +8,11 @@ import contextlib
 import time
 from collections.abc import Mapping, Set
 
-from routing.errors import RouteTableError
 from routing.supervision.generations import SourceOffsets
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.kafka_io import Kafka, KafkaException
 from sluicemq.kafka_io.metadata import Metadata, Replicas
+from sluicemq.routes.errors import RouteTableError
 from sluicemq.routes.kafka import RouteLog
 
 GRACE_SECONDS = 5.0

@@ -1,4 +1,4 @@
-"""Encodes rows as records of `tbmq.msg.inbox` with native expressions. routing.messages.writer does it in Python."""
+"""Encodes rows as records of `tbmq.msg.inbox` with native expressions."""
 
 from __future__ import annotations
 

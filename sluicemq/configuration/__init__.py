@@ -9,6 +9,7 @@ unknown_names  misspelt settings
 named_files    whether the files that they name can be read
 startup        what every command does before it reads its flags
 arguments      the same for the Spark jobs' argparse
+cache_folder   where downloads are kept
 masking        values without their secrets
 
 It imports no component, so each component knows the others' settings without loading their libraries.

@@ -5,13 +5,13 @@ from collections.abc import Mapping
 
 from pyspark.sql import DataFrame, SparkSession
 
-from routing.errors import ReplayError
 from sluicemq.columns.archive import Archive
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.errors import ArchiveError
 from sluicemq.formats.positions import LogPosition
 from sluicemq.kafka_config.source import source_options
 from sluicemq.kafka_io import Kafka
+from sluicemq.routes.errors import ReplayError
 
 
 def read_range(

@@ -11,8 +11,6 @@ from pathlib import Path
 
 from pyspark.sql import DataFrame, SparkSession
 
-from routing.pipeline import route
-from routing.size_guard import SizeLimits
 from sluicemq.columns.messages import without_probes
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
@@ -23,6 +21,9 @@ from sluicemq.replay.records import read_archive, read_range
 from sluicemq.replay.table import ChosenTable, Rows, assume, choose_table
 from sluicemq.router_steps.explained import explain_clients, explain_targets
 from sluicemq.router_steps.in_band import drop_in_band
+from sluicemq.router_steps.publishes import read_publishes
+from sluicemq.router_steps.routed import address_records
+from sluicemq.router_steps.targets import find_targets
 from sluicemq.routes.kafka import RouteLog
 
 GENERATION = 0
@@ -87,11 +88,9 @@ class Replay:
             into: The destination topics, or their prefix; must not be those that gateways read.
             in_band: Whether to apply in-band routes (see `replayed`).
         """
-        given = replayed(records, table.assumed, in_band)
         into = KafkaTopics(into) if isinstance(into, str) else into
-        return route(
-            given, table.routes, table.shapes, into, GENERATION, limits=SizeLimits(LARGEST_RECORD_BYTES)
-        )
+        messages = read_publishes(replayed(records, table.assumed, in_band), limit=LARGEST_RECORD_BYTES)
+        return address_records(find_targets(messages, table.routes, table.shapes), into, GENERATION)
 
     def explain(self, records: DataFrame, table: ChosenTable, in_band: bool = True) -> DataFrame:
         """Who would get each message, and why (sluicemq.router_steps.explained.explain_clients)."""

@@ -1,17 +1,39 @@
 """Targets: which nodes and clients get a message, from the route table and from the message's own in-band routes."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from sluicemq.contracts.probe_record import PROBE_KIND
 from sluicemq.contracts.route_table import APPSHARE, KAFKA, NODE, NODE0, PERSISTED, SHARE
+from sluicemq.formats.topics import Shape
+from sluicemq.router_steps.candidates import explode_candidates, route_key
 from sluicemq.router_steps.columns.caching import built_once
 from sluicemq.router_steps.columns.fences import check_fence
 from sluicemq.router_steps.columns.headers import is_acknowledged, probing_node
 
 _TABLE_COLUMNS = ("table_partition", "table_version")
+_COMPARED_HITS = 8
+"""For some seconds after a rollover, new routes are both in the table and in-band. Comparing a few spares Kafka and
+the consumers a second copy of each message; comparing thousands would take quadratic time."""
+
+
+def find_targets(
+    messages: DataFrame,
+    routes: DataFrame,
+    shapes: Sequence[Shape],
+    kafka_topics: Collection[str] = (),
+    fences_from: Mapping[int, int] | None = None,
+) -> DataFrame:
+    """`explode_candidates`, then `join_routes`: the result of `read_publishes` → the input of `address_records`."""
+    candidates = explode_candidates(messages.withColumn("few_hits", _few_hits()), shapes)
+    return join_routes(candidates, routes, kafka_topics, fences_from, "few_hits", route_key())
+
+
+@built_once
+def _few_hits() -> Column:
+    return F.when(F.size("hits") <= _COMPARED_HITS, F.col("hits"))
 
 
 def join_routes(
@@ -29,7 +51,7 @@ def join_routes(
 
     Args:
         candidates: The result of `explode_candidates`.
-        routes: The route table (contracts.route_table); broadcast for each batch, so it must fit each executor.
+        routes: The route table (sluicemq.contracts.route_table); broadcast, so it must fit each executor.
         kafka_topics: External topics that rules write to.
         fences_from: As in `check_fence`; None ignores fences.
         in_band: A column with the message's in-band routes, or null. The table's routes among them are left out.

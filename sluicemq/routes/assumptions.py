@@ -9,7 +9,6 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from routing.errors import ChangeError
 from sluicemq.contracts.application_shares import share_target
 from sluicemq.contracts.kafka_topics import application_suffix, subscription_partition, validate_node
 from sluicemq.contracts.subscription_record import (
@@ -25,6 +24,7 @@ from sluicemq.contracts.subscription_record import (
 from sluicemq.formats.errors import ContractError, RecordError, TopicError
 from sluicemq.formats.topics import canonical_filter, parse_share, validate_filter
 from sluicemq.routes.changes import Latest
+from sluicemq.routes.errors import ChangeError
 
 NOWHERE = -1
 """The offset of a what-if record."""

@@ -1,4 +1,4 @@
-"""The options that the Python data sources share.
+"""The options that name the cluster of `mqtt_routes`.
 
 Options appear in plans, so they hold only the path of the client properties. Spark creates a reader on the driver's
 host and pickles it, with the loaded connection, to the executors, which therefore need no file.
@@ -13,14 +13,13 @@ from sluicemq.kafka_io import Kafka, KafkaConnection
 from sluicemq.kafka_io.preflight import check_access
 
 _SHARED = ("kafka", "kafka_config", "topic_prefix", "check_access")
-_SPARKS_OWN = ("checkpointlocation", "queryname")
 
 
 def check_options(options: Mapping[str, str], source: str, own: Collection[str]) -> None:
     """Raise `ValueError` for an option that is neither shared nor one of the source's own."""
     known = [*_SHARED, *own]
     for name in options:
-        if name.lower() not in (*known, *_SPARKS_OWN):
+        if name.lower() not in known:
             close = difflib.get_close_matches(name.lower(), known, 1)
             hint = f"did you mean {close[0]!r}? Its" if close else "its"
             raise ValueError(f"{source} has no option {name!r}: {hint} options are {', '.join(known)}")
@@ -37,7 +36,7 @@ def connection_options(kafka: Kafka) -> dict[str, str]:
         return {"kafka": connection.bootstrap, "kafka_config": str(connection.config_file)}
     if connection.tls or connection.login:
         raise KafkaConfigError(
-            "The data sources take TLS and SASL settings from a file only: pass kafka_config."
+            "The data source takes TLS and SASL settings from a file only: pass kafka_config."
         )
     return {"kafka": connection.bootstrap}
 

@@ -5,13 +5,13 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from routing.errors import LogTruncatedError, RouteTableError
 from sluicemq.kafka_config.timeouts import round_trip
 from sluicemq.kafka_io import Kafka, KafkaError, KafkaException, Message
 from sluicemq.kafka_io.metadata import Metadata
 from sluicemq.kafka_io.offsets import Offsets
 from sluicemq.kafka_io.ranges import RangeReader
 from sluicemq.routes.changes import Latest
+from sluicemq.routes.errors import LogTruncatedError, RouteTableError
 
 SECONDS_TO_ANSWER = 10.0
 """How long a broker may report a stale end offset."""

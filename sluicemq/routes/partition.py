@@ -14,7 +14,6 @@ from pathlib import Path
 import pyarrow as pa  # type: ignore[import-untyped]
 import pyarrow.compute as pc  # type: ignore[import-untyped]
 
-from routing.errors import LogTruncatedError
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.probe_record import PROBE_KIND
 from sluicemq.contracts.record_format import Sharing
@@ -25,6 +24,7 @@ from sluicemq.kafka_io import Kafka
 from sluicemq.kafka_io.recipient_lists import RecipientLists
 from sluicemq.routes import snapshot as snapshots
 from sluicemq.routes.changes import read_changes
+from sluicemq.routes.errors import LogTruncatedError
 from sluicemq.routes.kafka import RouteLog
 from sluicemq.routes.snapshot import STREAM_ROWS, Snapshot, Source
 from sluicemq.routes.table import (

@@ -19,11 +19,11 @@ from dataclasses import dataclass
 import pyarrow as pa  # type: ignore[import-untyped]
 import pyarrow.compute as pc  # type: ignore[import-untyped]
 
-from routing.errors import PastTableError
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.kafka_io import Kafka
 from sluicemq.routes.assumptions import NOWHERE
 from sluicemq.routes.changes import Latest, read_changes
+from sluicemq.routes.errors import PastTableError
 from sluicemq.routes.kafka import RouteLog
 from sluicemq.routes.partition import route_rows
 from sluicemq.routes.snapshot import STREAM_ROWS

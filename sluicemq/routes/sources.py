@@ -1,4 +1,4 @@
-"""Registers the data sources with a Spark session.
+"""Registers the data source with a Spark session.
 
 Executors need the package too: install it there, or ship it with `--py-files`.
 """
@@ -7,15 +7,13 @@ from weakref import WeakSet
 
 from pyspark.sql import SparkSession
 
-from routing.messages.datasource import MqttMessages
 from sluicemq.routes.datasource import MqttRoutes
 
 _registered: WeakSet[SparkSession] = WeakSet()
 
 
 def register_sources(spark: SparkSession) -> None:
-    """Register `mqtt_routes` and `mqtt_messages` with a session. Idempotent."""
+    """Register `mqtt_routes` with a session. Idempotent."""
     if spark not in _registered:  # Spark warns of each replacement
-        for source in (MqttRoutes, MqttMessages):
-            spark.dataSource.register(source)
+        spark.dataSource.register(MqttRoutes)
         _registered.add(spark)

@@ -45,7 +45,7 @@ __all__ = [
 
 _UNAVAILABLE = server.why_unavailable()
 if TYPE_CHECKING or _UNAVAILABLE is None:
-    from sluicemq.spark.tables import Replay, register_sources, replay, routes, subscriptions
+    from sluicemq.spark.full.tables import Replay, register_sources, replay, routes, subscriptions
 
     __all__ += ["Replay", "register_sources", "replay", "routes", "subscriptions"]
 else:

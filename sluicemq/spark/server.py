@@ -1,6 +1,6 @@
-"""Uses the broker's own packages where a job has them: the full wheel, on a classic Spark 4.3.
+"""Uses the rest of `sluicemq` where a job has it: the full wheel, on a classic Spark 4.3.
 
-Their Kafka client fixes positions as offsets and checks access before a query runs. Everywhere else the library leaves
+Its Kafka client fixes positions as offsets and checks access before a query runs. Everywhere else the library leaves
 that to Spark's connector, and imports nothing but itself and PySpark.
 """
 
@@ -13,25 +13,19 @@ from pathlib import Path
 import pyspark
 from pyspark.sql import SparkSession
 
-from sluicemq.formats.message_topics import MessageTopics
+from sluicemq.formats.message_topics import MAX_PUBLISH_RECORD_BYTES, MAX_ROUTED_RECORD_BYTES, MessageTopics
 from sluicemq.formats.positions import LogPosition
 from sluicemq.kafka_config.connection import KafkaConnection
-from sluicemq.shadowing import check_not_shadowed
 
-_PACKAGES = ("routing",)
 _SPARK = (4, 3)
 
 
-def why_unavailable(packages: Iterable[str] = _PACKAGES) -> str | None:
-    """Why these packages of the broker cannot be imported; None if they can."""
+def why_unavailable() -> str | None:
+    """Why the rest of `sluicemq` cannot be used; None if it can."""
     if tuple(map(int, pyspark.__version__.split(".")[:2])) < _SPARK:
         return f"it needs Spark 4.3, and this is PySpark {pyspark.__version__}."
     if not all(map(find_spec, ("sluicemq.kafka_io", "confluent_kafka", "pyarrow"))):
         return "it needs the full package: pip install 'sluicemq[spark]'."
-    try:
-        check_not_shadowed(packages)
-    except ImportError as error:
-        return str(error)
     return None
 
 
@@ -64,11 +58,16 @@ def resolve(
 
 
 def packet_limit(kafka: KafkaConnection, topics: MessageTopics) -> int:
-    """The size of the largest message, after checking that the inbox may be written."""
-    from routing.messages.inbox import check_inbox
-    from sluicemq.contracts.kafka_topics import KafkaTopics
+    """The size of the largest message, after checking that the inbox exists and may be written."""
+    from sluicemq.contracts import record_sizes
+    from sluicemq.kafka_io import record_limits
+    from sluicemq.kafka_io.preflight import check_access
+    from sluicemq.routes.kafka import RouteLog
 
-    return check_inbox(kafka, KafkaTopics(topics.prefix))
+    check_access(kafka, write=[topics.inbox])
+    RouteLog(kafka, topics.inbox).partitions()
+    limit = record_limits.record_limit(kafka, topics.inbox)
+    return record_sizes.packet_limit(limit - MAX_ROUTED_RECORD_BYTES + MAX_PUBLISH_RECORD_BYTES)
 
 
 def record_limit(kafka: KafkaConnection, name: str) -> int:
@@ -81,16 +80,15 @@ def record_limit(kafka: KafkaConnection, name: str) -> int:
 
 
 def register_sources(spark: SparkSession) -> None:
-    """Register the Python data sources."""
+    """Register the data source `mqtt_routes`."""
     from sluicemq.routes import sources
 
     sources.register_sources(spark)
 
 
-def cached_connector() -> list[Path]:
-    """The Kafka connector's jars, which the broker's own jobs use too; none if a user's module hides `admin`."""
-    if why_unavailable(["admin"]):
-        return []
-    from admin.stack.jars import connector_jars
+def cached_connector(version: str) -> list[Path]:
+    """The Kafka connector's jars for a Spark version, if the broker's own jobs have downloaded them."""
+    from sluicemq.configuration.cache_folder import home
 
-    return connector_jars()
+    found = next(home().glob(f"jars/*/connector/spark-sql-kafka-0-10_*-{version}.jar"), None)
+    return sorted(found.parent.glob("*.jar")) if found else []

@@ -22,7 +22,7 @@ _IN_SPARK = ("org.apache.hadoop:hadoop-client-api", "org.apache.hadoop:hadoop-cl
 
 
 def session(name: str | None = None, config: Mapping[str, str] | None = None) -> SparkSession:
-    """Get or create a session with Spark's Kafka connector, and where they work, `mqtt_messages` and `mqtt_routes`.
+    """Get or create a session with Spark's Kafka connector, and where it works, the data source `mqtt_routes`.
 
     It works in plain Python, in notebooks, under spark-submit and through Spark Connect. A missing connector is
     downloaded once, except that a Connect server must be started with it. With a local master, a driver that it
@@ -44,7 +44,8 @@ def session(name: str | None = None, config: Mapping[str, str] | None = None) ->
             spark.conf.set(_SHUFFLE_PARTITIONS, str(context.defaultParallelism))
     # A jar that a Connect client adds does not reach its streaming queries.
     if server.is_classic(spark) and not has_source(spark, "kafka"):
-        jars = [jar.absolute().as_uri() for jar in server.cached_connector()] if server.serves(spark) else []
+        cached = server.cached_connector(spark.version) if server.serves(spark) else []
+        jars = [jar.absolute().as_uri() for jar in cached]
         for jar in jars or [f"ivy://{_connector(spark)}?exclude={','.join(_IN_SPARK)}"]:
             spark.sql(f"ADD JAR '{jar}'")
         _silence_metric_warnings(spark)

@@ -9,7 +9,6 @@ import pytest
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import NewTopic
 
-from routing.errors import RouteTableError
 from routing.supervision.router_log import RouterLog
 from sluicemq.contracts import subscription_record
 from sluicemq.contracts.kafka_topics import KafkaTopics, subscription_partition
@@ -17,6 +16,7 @@ from sluicemq.contracts.probe_record import is_answer
 from sluicemq.contracts.publish_record import PublishRecord, encode_headers
 from sluicemq.contracts.routed_record import decode_route
 from sluicemq.kafka_io.clients import new_admin, new_consumer, new_producer
+from sluicemq.routes.errors import RouteTableError
 from tests.job_process import job_process
 from tests.spark_session import submit_environment
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from admin.stack import wheel
-from admin.stack.jars import home
+from sluicemq.configuration.cache_folder import home
 from tests.docs.deployment.dockerfiles import IMAGES
 from tests.docs.deployment.product import DEPLOY
 from tests.hosts.commands import run

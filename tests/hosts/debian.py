@@ -5,8 +5,8 @@ import hashlib
 import shutil
 from contextlib import contextmanager
 
-from admin.stack.jars import home
 from admin.stack.wheel import SOURCE
+from sluicemq.configuration.cache_folder import home
 from tests.hosts.commands import run
 
 CACHE = home() / "hosts"

@@ -2,10 +2,10 @@
 
 import json
 
-from routing.errors import LogTruncatedError, RouteTableError
 from routing.supervision.survey import Survey
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.kafka_io.metadata import Replicas
+from sluicemq.routes.errors import LogTruncatedError, RouteTableError
 
 TOPICS = KafkaTopics()
 APP = TOPICS.application("app1")

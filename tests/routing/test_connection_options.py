@@ -7,7 +7,6 @@ from pyspark.errors import PySparkException
 
 from routing import job
 from routing.failures import Failure
-from routing.messages.datasource import MqttMessages
 from routing.records import sink_options
 from routing.replay import job as replay_job
 from sluicemq.kafka_config.errors import KafkaAccessError, KafkaConfigError
@@ -31,15 +30,12 @@ def config(tmp_path, mock_kafka):
     return file
 
 
-@pytest.mark.parametrize(
-    ("source", "view"),
-    [(MqttMessages, {}), *((MqttRoutes, {"view": view}) for view in ("routes", "subscriptions", "changes"))],
-)
-def test_an_executor_gets_the_connection_without_the_file(config, monkeypatch, source, view):
+@pytest.mark.parametrize("view", ["routes", "subscriptions", "changes"])
+def test_an_executor_gets_the_connection_without_the_file(config, monkeypatch, view):
     monkeypatch.setattr("sluicemq.routes.connection_options.check_access", lambda *_, **__: True)
     connection = KafkaConnection.load(None, config)
     options = connection_options(connection)
-    shipped = pickle.dumps(source(options | view).reader(None))
+    shipped = pickle.dumps(MqttRoutes(options | {"view": view}).reader(None))
     config.unlink()
     reader = pickle.loads(shipped)  # noqa: S301 - pickled above
     assert connection in vars(reader).values()

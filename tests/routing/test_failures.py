@@ -2,7 +2,10 @@
 
 import pytest
 
+from routing.errors import HooksError
 from routing.failures import Failure
+from sluicemq.kafka_config.errors import KafkaAccessError
+from sluicemq.routes.errors import RouteTableError
 
 TIMED_OUT = """\
 Job aborted due to stage failure
@@ -35,13 +38,14 @@ def test_a_failure_without_a_message_has_a_summary() -> None:
     assert Failure("").summary == "no reason given"
 
 
+@pytest.mark.parametrize("kind", [RouteTableError, HooksError, KafkaAccessError])
 @pytest.mark.parametrize("indent", ["", "  "])
-def test_the_exception_of_a_python_worker_is_the_summary(indent):
+def test_the_exception_of_a_python_worker_is_the_summary(indent, kind):
     cause = f"the log at /{'x' * 400} is short: remove it"
     traceback = [
         '  File "worker.py", line 1, in main',
         "    read()",
-        f"routing.errors.RouteTableError: {cause}",
+        f"{kind.__module__}.{kind.__name__}: {cause}",
     ]
     lines = [
         "Job aborted",

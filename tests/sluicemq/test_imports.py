@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from admin.stack.wheel import packages
-from sluicemq.shadowing import PACKAGES
+from sluicemq.__main__ import PROGRAMS
 
 
 def python(folder, *arguments):
@@ -21,29 +21,20 @@ def test_the_package_needs_no_pyspark(tmp_path):
 
 
 @pytest.mark.integration
-@pytest.mark.parametrize(
-    ("file", "arguments"),
-    [
-        ("routing.py", ["-c", "from sluicemq.spark import routes"]),
-        ("admin.py", ["-m", "sluicemq", "--version"]),
-    ],
-)
-def test_a_shadowing_module_is_named_and_not_run(tmp_path, file, arguments):
-    own = tmp_path / file
-    own.parent.mkdir(exist_ok=True)
+def test_a_shadowing_module_is_named_and_not_run(tmp_path):
+    own = tmp_path / "admin.py"
     own.write_text("print('imported')")
-    done = python(tmp_path, *arguments)
+    done = python(tmp_path, "-m", "sluicemq", "--version")
     assert (done.returncode, done.stdout) == (1, "")
     assert f"{own} shadows SluiceMQ's package" in done.stderr
 
 
 @pytest.mark.integration
-def test_reading_and_writing_need_no_package_that_a_user_may_shadow(tmp_path):
-    (tmp_path / "contracts.py").write_text("OWN = 'own'")
-    done = python(
-        tmp_path, "-c", "from sluicemq.spark import read, write; import contracts; print(contracts.OWN)"
-    )
-    assert done.stdout == "own\n", done.stderr
+def test_the_library_needs_no_package_that_a_user_may_shadow(tmp_path):
+    for name in PROGRAMS:
+        (tmp_path / f"{name}.py").write_text("print('imported')")
+    done = python(tmp_path, "-c", "from sluicemq.spark import read, replay, routes, write")
+    assert (done.returncode, done.stdout) == (0, ""), done.stderr
 
 
 @pytest.mark.integration
@@ -52,4 +43,4 @@ def test_the_command_runs_as_a_module(tmp_path):
 
 
 def test_every_runtime_package_is_checked():
-    assert set(PACKAGES) == set(packages()) - {"sluicemq", "bench"}
+    assert set(PROGRAMS) == set(packages()) - {"sluicemq", "bench"}

@@ -5,11 +5,13 @@ from collections.abc import Mapping
 from pyspark.sql import Column
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from routing.failures import FENCED
 from sluicemq.contracts.probe_record import PROBE_KIND
 from sluicemq.formats import headers as h
 from sluicemq.router_steps.columns.caching import built_once
 from sluicemq.router_steps.columns.offsets import has_reached
+
+FENCED = "the route table is older than the fence at"
+"""How the error begins; the fence's partition and offset follow."""
 
 
 def check_fence(fences_from: Mapping[int, int]) -> Column:

@@ -1,4 +1,4 @@
-"""Messages as a table: the native transform, the data source, and that both show the same."""
+"""Decoding records into the table of messages."""
 
 import datetime as dt
 from typing import Any
@@ -15,7 +15,6 @@ from sluicemq.contracts.publish_record import (
     encode_headers,
 )
 from sluicemq.formats.message_table import MESSAGES_TABLE_DDL, PROBE_KEY
-from tests.routing.broker import Broker
 
 pytestmark = pytest.mark.integration
 
@@ -49,7 +48,6 @@ RECORDS: list[tuple[bytes | None, bytes | None, list[tuple[str, bytes]]]] = [
     (b"", b"no topic", []),
     (b"\xff", b"no topic", []),
 ]
-MESSAGES = 5
 AT = dt.datetime(2026, 1, 2, 3, 4, 5, tzinfo=dt.UTC)
 
 
@@ -121,32 +119,3 @@ def test_without_probes(spark: SparkSession) -> None:
     given = records(spark)
     kept = without_probes(given)
     assert_df_equality(kept, given.where("offset != 5"), ignore_row_order=True)
-
-
-@pytest.mark.long
-def test_the_data_source_matches_the_transform(spark: SparkSession, broker: Broker) -> None:
-    for key, value, headers in RECORDS:
-        broker.write(key, value, headers, partition=1)
-    broker.publish("a/b", b"x")
-    broker.flush()
-    reader = spark.read.format("mqtt_messages").option("kafka", broker.bootstrap)
-    reader = reader.option("topic_prefix", broker.topics.prefix)
-    native = read_messages(
-        spark.read.format("kafka")
-        .option("kafka.bootstrap.servers", broker.bootstrap)
-        .option("subscribe", broker.topics.publishes)
-        .option("includeHeaders", "true")
-        .load()
-    )
-    found = reader.load().cache()
-    assert found.count() == MESSAGES + 1
-    assert_df_equality(found, native, ignore_row_order=True, ignore_nullable=True)
-    first = reader.option("end", '{"0": 0, "1": 1}').load().collect()
-    assert [message.topic for message in first] == ["city/ü"]
-    assert reader.option("start", "2000-01-01T00:00Z").option("end", "latest").load().count() == MESSAGES + 1
-    assert reader.option("start", "latest").load().limit(1).collect() == []
-
-
-def test_the_kafka_option_is_required(spark: SparkSession) -> None:
-    with pytest.raises(Exception, match="mqtt_messages needs the option 'kafka'"):
-        spark.read.format("mqtt_messages").load().collect()

@@ -1,4 +1,4 @@
-"""`mqtt_messages`, and the parts of `sluicemq.spark` that need the full package, on a real Kafka, without gateways."""
+"""The parts of `sluicemq.spark` that need the full package or a classic Spark, on a real Kafka."""
 
 import re
 from datetime import UTC, datetime, timedelta
@@ -6,35 +6,15 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 import sluicemq.spark as mqtt
-from routing.messages.writer import BatchInboxWriter
 from sluicemq.columns.publishing import encode_messages
-from sluicemq.contracts.publish_record import MessageProperties, PublishRecord
-from tests.sluicemq.spark.messages import COLUMNS, inbox, publish
+from tests.sluicemq.spark.messages import COLUMNS, publish
 
 pytestmark = pytest.mark.integration
-
-NOW = {"availableNow": True}
 
 
 @pytest.fixture
 def cluster(broker):
     return {"kafka": broker.bootstrap, "topic_prefix": broker.topics.prefix}
-
-
-def write_with_the_data_source(messages, **options):
-    messages.write.format("mqtt_messages").options(**options).mode("append").save()
-
-
-def test_the_data_source_writes_every_field(spark, broker, cluster):
-    full = ("a/ü", "x", 2, False, 60, 1, "text/plain", "answers", b"\0\xff", {"k": "v"})
-    write_with_the_data_source(
-        spark.createDataFrame([full, ("b", *[None] * 9)], COLUMNS), qos=1, retain=True, **cluster
-    )
-    properties = MessageProperties(60, None, 1, "text/plain", "answers", b"\0\xff", (("k", "v"),))
-    assert inbox(broker) == [
-        PublishRecord("a/ü", b"x", qos=2, properties=properties),
-        PublishRecord("b", b"", qos=1, retain=True),
-    ]
 
 
 INVALID = [
@@ -57,38 +37,24 @@ INVALID = [
 
 
 @pytest.mark.long
-def test_both_writers_reject_the_same_rows(spark):
+def test_each_invalid_field_is_rejected_with_its_reason(spark):
     rows = [{"topic": "t", "payload": ""} | fields for fields, _ in INVALID]
     rows.append({"topic": "$delayed/5/t", "payload": ""})
     # One plan, with a partition for each row.
     table = spark.createDataFrame(spark.sparkContext.parallelize(rows, len(rows)), COLUMNS)
     encoded = encode_messages(table, 0, False, 100_000).rdd
-    python = BatchInboxWriter("", "", {}, 100_000, 0, False)
     for number, (_, reason) in enumerate(INVALID):
         with pytest.raises(Exception, match=re.escape(reason)):
             spark.sparkContext.runJob(encoded, list, [number])
-        with pytest.raises(ValueError, match=re.escape(reason)):
-            python._encode(rows[number])
     (valid,) = spark.sparkContext.runJob(encoded, list, [len(INVALID)])
-    assert valid.key.encode() == python._encode(rows[-1])[0] == b"$delayed/5/t"
+    assert valid.key.encode() == b"$delayed/5/t"
 
 
-def test_the_data_source_streams_in_and_out(spark, broker, cluster, tmp_path):
-    publish(broker, "in/1", "other")
-    stream = (
-        spark.readStream.format("mqtt_messages").options(topic="in/+", start="earliest", **cluster).load()
-    )
-    writer = stream.writeStream.format("mqtt_messages").options(checkpointLocation=str(tmp_path), **cluster)
-    writer.trigger(**NOW).start().awaitTermination()
-    assert inbox(broker) == [PublishRecord("in/1", b"in/1", qos=1)]
-
-
-@pytest.mark.parametrize(
-    ("source", "option", "hint"), [("mqtt_messages", "topics", "topic"), ("mqtt_routes", "asOf", "as_of")]
-)
-def test_an_unknown_option_is_reported(spark, source, option, hint):
-    with pytest.raises(Exception, match=f"(?i){source} has no option '{option}': did you mean '{hint}'"):
-        spark.read.format(source).option(option, "x").load()
+def test_a_missing_or_unknown_option_is_reported(spark):
+    with pytest.raises(Exception, match="mqtt_routes needs the option 'kafka'"):
+        spark.read.format("mqtt_routes").load().collect()
+    with pytest.raises(Exception, match=r"(?i)mqtt_routes has no option 'asOf': did you mean 'as_of'"):
+        spark.read.format("mqtt_routes").option("asOf", "x").load()
 
 
 def test_routes_subscriptions_and_replay(spark, broker, cluster):

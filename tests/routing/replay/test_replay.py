@@ -10,7 +10,6 @@ from typing import Any
 import pytest
 from pyspark.sql import DataFrame, SparkSession
 
-from routing.errors import ReplayError
 from routing.replay import run
 from routing.replay.job import parse_arguments
 from routing.replay.run import ReplayRequest, run_replay
@@ -20,6 +19,7 @@ from sluicemq.contracts.routed_record import decode_route
 from sluicemq.formats.positions import LATEST, encode_offsets
 from sluicemq.replay.replay import Replay
 from sluicemq.routes.assumptions import Assumptions
+from sluicemq.routes.errors import ReplayError
 from sluicemq.routes.kafka import RouteLog
 from tests.routing.broker import Broker
 from tests.spark_session import submit_environment

@@ -4,11 +4,11 @@ from typing import Any
 
 import pytest
 
-from routing.errors import ChangeError
 from sluicemq.contracts.application_shares import share_target
 from sluicemq.contracts.kafka_topics import subscription_partition
 from sluicemq.contracts.subscription_record import SubscriptionRecord, decode
 from sluicemq.routes.assumptions import NOWHERE, Assumptions
+from sluicemq.routes.errors import ChangeError
 
 
 def records(*add: dict[str, Any]) -> list[SubscriptionRecord]:

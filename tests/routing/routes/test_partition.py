@@ -10,13 +10,13 @@ import pyarrow as pa  # type: ignore[import-untyped]
 import pytest
 from confluent_kafka import Producer
 
-from routing.errors import RouteTableError
 from sluicemq.contracts.kafka_topics import subscription_partition
 from sluicemq.contracts.subscription_record import SubscriptionRecord, encode_key, encode_value
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.routes import kafka as route_kafka
 from sluicemq.routes import partition
 from sluicemq.routes import snapshot as snapshots
+from sluicemq.routes.errors import RouteTableError
 from sluicemq.routes.partition import REWRITE_SECONDS, RoutePartition
 from tests.conftest import LiveKafka
 from tests.new_topics import await_empty

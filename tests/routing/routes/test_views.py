@@ -9,11 +9,11 @@ import pytest
 from confluent_kafka import Producer
 from pyspark.sql import DataFrame, Row, SparkSession
 
-from routing.errors import PastTableError
 from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics, subscription_partition
 from sluicemq.contracts.subscription_record import SubscriptionRecord, encode_key, encode_value
 from sluicemq.formats.positions import encode_offsets
 from sluicemq.routes.assumptions import Assumptions
+from sluicemq.routes.errors import PastTableError
 from sluicemq.routes.past import LAG_SETTING, PastPartition
 from tests.conftest import LiveKafka
 from tests.routing.broker import Broker

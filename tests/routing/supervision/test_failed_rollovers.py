@@ -6,11 +6,11 @@ from unittest.mock import MagicMock
 import pytest
 from pyspark.errors import PySparkException
 
-from routing.failures import FENCED
 from routing.supervision.election import Election
 from routing.supervision.overlap import PreparedQuery
 from routing.supervision.supervisor import MAX_FAILURES, SECONDS_TO_PASS, Supervisor
 from sluicemq.contracts.router_record import ROUTING, Heartbeat
+from sluicemq.router_steps.columns.fences import FENCED
 from tests.routing.fake_cluster import TOPICS, FakeCluster
 
 FAILURES = MAX_FAILURES + 2

@@ -16,13 +16,13 @@ from deltalake import DeltaTable
 from pyspark.sql import SparkSession
 
 from admin.stack.jars import delta_jars
-from routing.errors import ReplayError
 from sinks.archive.job import Settings, supervised
 from sinks.errors import DeltaMissingError
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.archive import DELTA_LOG, ArchiveFormat
 from sluicemq.formats.positions import EARLIEST, LATEST
 from sluicemq.replay.replay import Replay
+from sluicemq.routes.errors import ReplayError
 from tests.job_process import kill_jvm
 from tests.sinks.process import sink_process, wait_until_started
 from tests.sinks.publishes import FIRST_MS, HOUR_MS, Publishes

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from sluicemq.__main__ import PROGRAMS
 from sluicemq.kafka_io.retried_batches import RetriedBatches
-from sluicemq.shadowing import PACKAGES
 
 ROOT = Path(__file__).parents[3]
 STARTS = re.compile(r"(create_task|ensure_future|run_in_executor|run_coroutine_threadsafe|\.submit)\b")
@@ -61,7 +61,7 @@ with exiting_on_failure("node"):
 
 
 def sources():
-    for package in (*PACKAGES, "sluicemq"):
+    for package in (*PROGRAMS, "sluicemq"):
         for path in (ROOT / package).rglob("*.py"):
             yield path.relative_to(ROOT).as_posix(), path.read_text()
 

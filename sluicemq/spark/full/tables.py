@@ -1,6 +1,4 @@
-"""The subscription table, and replays against it. They need the broker's packages (sluicemq.spark.server)."""
-
-from __future__ import annotations
+"""The subscription table, and replays against it."""
 
 from typing import Unpack
 
