@@ -11,7 +11,7 @@ import pytest
 
 from admin.cluster.kafka import KafkaObserver
 from admin.stack.gateway import MqttAddress
-from admin.stack.jars import KAFKA_VERSION_VARIABLE
+from admin.stack.jars import KAFKA_VERSION, KAFKA_VERSION_VARIABLE
 from admin.stack.kafka import running_kafka
 from admin.stack.wheel import build_wheel
 from bench.up import running_up
@@ -23,7 +23,7 @@ from tests.packaging.installation import Installation
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(1_500)]
 
-OLDEST_KAFKA, NEWEST_KAFKA = "3.3.2", "4.4.0"
+OLDEST_KAFKA = "3.3.2"
 
 
 async def route(ready, connect):  # noqa: F811
@@ -38,7 +38,7 @@ async def route(ready, connect):  # noqa: F811
     assert await (await connect(gateway, client_id="offline", **kept)).payloads() == ["21.5"]
 
 
-@pytest.mark.parametrize("version", [OLDEST_KAFKA, NEWEST_KAFKA])
+@pytest.mark.parametrize("version", [OLDEST_KAFKA, KAFKA_VERSION])
 @pytest.mark.long
 async def test_an_existing_kafka(version, tmp_path, monkeypatch, connect):  # noqa: F811
     monkeypatch.setenv(KAFKA_VERSION_VARIABLE, version)

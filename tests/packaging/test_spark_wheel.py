@@ -90,5 +90,5 @@ def test_a_job_reads_and_writes_beside_its_own_packages(small_wheel, kafka, uniq
     assert [(record.topic, record.payload) for record in inbox(broker)] == [("out/a", b"21.5")]
     versions, routes, config = done.stdout.splitlines()[-3:]
     assert versions == f"{wheel.settings()['metadata']['version']} {OLDEST}"
-    assert "routes is unavailable: it needs Spark 4.2" in routes
+    assert "routes is unavailable: it needs Spark 4.3" in routes
     assert "pip install 'sluicemq-spark[kafka-config]'" in config

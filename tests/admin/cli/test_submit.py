@@ -122,7 +122,7 @@ def test_a_spark_home_of_another_version_is_rejected(sluicemq, tmp_path, monkeyp
     assert "does not contain Spark" in sluicemq.fails("submit router --print", status=2)
 
 
-@pytest.mark.parametrize(("version", "is_tested"), [("4.2.1", True), ("4.2.7-vendor-1", False)])
+@pytest.mark.parametrize(("version", "is_tested"), [("4.3.0", True), ("4.3.7-vendor-1", False)])
 def test_a_patch_release_of_spark_gets_its_own_connector(sluicemq, tmp_path, monkeypatch, version, is_tested):
     (tmp_path / "jars").mkdir()
     (tmp_path / "jars" / f"spark-core_2.13-{version}.jar").touch()

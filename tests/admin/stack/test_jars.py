@@ -6,7 +6,7 @@ from admin.stack import jars
 
 
 @pytest.mark.parametrize(
-    ("installed", "connector"), [("4.2.0", "4.2.0"), ("3.5.7", "4.2.1"), ("4.20.0", "4.2.1")]
+    ("installed", "connector"), [("4.3.1", "4.3.1"), ("3.5.7", "4.3.0"), ("4.30.0", "4.3.0")]
 )
 def test_the_connector_follows_only_a_patch_release(installed, connector, monkeypatch, tmp_path):
     """The broker is fetched with it, and must not depend on a connector that Maven lacks."""

@@ -43,7 +43,7 @@ def test_old_java_is_rejected(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -
         java.find_java()
 
 
-def test_java_17_is_accepted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_java_25_is_accepted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     program = _fake(tmp_path, "echo 'openjdk version \"25.0.3\"' >&2")
     monkeypatch.delenv("JAVA_HOME", raising=False)
     monkeypatch.setenv("PATH", str(program.parent))

@@ -4,7 +4,6 @@ import os
 from contextlib import ExitStack
 from unittest.mock import patch
 
-import pyspark
 import pytest
 
 import sluicemq.spark as mqtt
@@ -12,6 +11,7 @@ from sluicemq.contracts.kafka_topics import KafkaTopics
 from tests.routing.broker import Broker
 from tests.sluicemq.spark.platforms import (
     CONNECT_VARIABLE,
+    IS_OUR_SPARK,
     SETTINGS,
     adapt_to_this_python,
     connect_server,
@@ -28,7 +28,7 @@ def spark(tmp_path_factory):
         if os.environ.get(CONNECT_VARIABLE):
             session = mqtt.session(config={"spark.remote": stack.enter_context(connect_server(folder))})
             stack.callback(session.stop)
-        elif pyspark.__version__.startswith("4.2."):
+        elif IS_OUR_SPARK:
             from tests.spark_session import spark_session
 
             session = stack.enter_context(spark_session(folder))

@@ -13,10 +13,11 @@ from pathlib import Path
 import pyspark
 import pytest
 
-from admin.stack.jars import connector_jars
+from admin.stack.jars import SPARK_VERSION, connector_jars
 from admin.stack.spark_submit import submit_environment
 
 OLDEST = "3.5.7"
+IS_OUR_SPARK = pyspark.__version__ == SPARK_VERSION
 CONNECT_VARIABLE = "TEST_SPARK_CONNECT"
 SETTINGS = {
     "spark.master": "local[2]",
@@ -44,7 +45,7 @@ def older_java():
 
 def java_for_this_spark():
     """The variables to add when the imported PySpark starts a JVM."""
-    return {} if pyspark.__version__.startswith("4.2.") else older_java()
+    return {} if IS_OUR_SPARK else older_java()
 
 
 def adapt_to_this_python():
@@ -83,7 +84,7 @@ def connect_server(folder):
         "SPARK_LOCAL_IP": "127.0.0.1",
     }
     environment |= java_for_this_spark()
-    if pyspark.__version__.startswith("4.2."):
+    if IS_OUR_SPARK:
         environment |= submit_environment()  # with the class archive
     log = folder / "connect.log"
     with (

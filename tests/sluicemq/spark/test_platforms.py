@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from admin.stack.jars import SPARK_VERSION
 from admin.stack.reaper import Reaper
 from bench.packages import installed
 from tests.sluicemq.spark.platforms import CONNECT_VARIABLE, OLDEST
@@ -24,18 +25,19 @@ MAIN_PATHS = (
 
 
 def test_the_main_paths_work_through_connect(pytestconfig):
-    run_tests("4.2", "connect", MAIN_PATHS, pytestconfig.rootpath)
+    run_tests(SPARK_VERSION, "connect", MAIN_PATHS, pytestconfig.rootpath)
 
 
 @pytest.mark.long
 @pytest.mark.parametrize(
     ("version", "api"),
     [
-        ("4.2", "connect"),
+        (SPARK_VERSION, "connect"),
         (OLDEST, "classic"),
         (OLDEST, "connect"),
         ("4.0.5", "classic"),
         ("4.1.4", "classic"),
+        ("4.2.1", "classic"),
     ],
 )
 def test_the_library_works_on(version, api, pytestconfig):
@@ -44,7 +46,7 @@ def test_the_library_works_on(version, api, pytestconfig):
 
 def run_tests(version, api, keywords, root):
     environment = os.environ | {CONNECT_VARIABLE: "1" if api == "connect" else ""}
-    if version != "4.2":
+    if version != SPARK_VERSION:
         # Before 4.1, PySpark's stateful pandas functions fail with a recent pyarrow.
         folders = (installed(f"pyspark=={version}"), installed("pyarrow==22.0.0"))
         environment["PYTHONPATH"] = os.pathsep.join(map(str, folders))
