@@ -184,13 +184,4 @@ class Coordinator:
         is_taken = peer.node in (self.sessions.liveness.members or ())
         has_store = self.forwarding.has_store
         packet_bytes = self.context.max_packet_size
-        answer(
-            ClusterInfo(
-                has_store,
-                packet_bytes,
-                is_taken,
-                epoch_ms(),
-                checks_settings=True,
-                compares_subscriptions=True,
-            )
-        )
+        answer(ClusterInfo(has_store, packet_bytes, is_taken, epoch_ms()))

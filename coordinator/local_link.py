@@ -31,11 +31,6 @@ class LocalLink(Link):
 
     @property
     @override
-    def allows_format_2(self) -> bool:
-        return self._context.format.sharing() is not None
-
-    @property
-    @override
     def pending(self) -> int:
         return self._context.unacknowledged()
 

@@ -73,7 +73,7 @@ class Services:
     def decode(self, kind: str, value: bytes | None) -> Request:
         """Read a remote edge's request; raises `RecordError`."""
         if kind not in self._kinds:
-            raise RecordError(f"unknown request {kind!r}; upgrade coordinators before edges")
+            raise RecordError(f"unknown request {kind!r}")
         return messages.decode(self._kinds[kind], value)
 
     def dispatch(self, peer: Peer, request: Request, answer: Answer) -> None:

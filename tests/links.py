@@ -29,7 +29,6 @@ class FakeLink:
     def __init__(self, services=None, *, node="gw1", is_remote=False):
         """Without `services`, requests are only recorded."""
         self.node, self.is_remote = node, is_remote
-        self.allows_format_2 = not is_remote
         self.published, self.appended, self.sent = [], [], []
         self.unanswered = []
         self._listeners = defaultdict(list)

@@ -78,7 +78,7 @@ class _Session(BaseModel):
     credentials: str | None
     """The provider and name that authenticated the client, such as `basic:sensors`; null if none did."""
     state: str
-    """`connected`, `lingering` (disconnected with a pending will) or `offline`."""
+    """`connected` or `offline`."""
     is_connected: bool
     node: str
     """The client's current or last node."""

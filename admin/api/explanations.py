@@ -4,7 +4,7 @@ from admin.clients.queued import ApplicationMessages, DeviceMessages
 from admin.diagnosis.logins import login_notes
 from admin.formatting import ago, counted, duration, timestamp
 from sluicemq.contracts.session_event import NEVER
-from sluicemq.contracts.session_record import CONNECTED, LINGERING, SessionRecord, StoredWill
+from sluicemq.contracts.session_record import CONNECTED, SessionRecord, StoredWill
 
 
 def explain(
@@ -35,10 +35,7 @@ def _connection(session: SessionRecord, now_ms: int) -> str:
     if session.state == CONNECTED:
         since = duration((now_ms - session.connected_at_ms) / 1000)
         return f"Connected to {session.node}{place} for {since}."
-    ended = f"Its last connection, to {session.node}{place}, ended {ago(session.ended_at_ms, now_ms)}."
-    if session.state == LINGERING:
-        return f"{ended} Its will is pending until the will delay ends."
-    return ended
+    return f"Its last connection, to {session.node}{place}, ended {ago(session.ended_at_ms, now_ms)}."
 
 
 def _expiry(session: SessionRecord, now_ms: int) -> str:

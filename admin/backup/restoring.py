@@ -33,7 +33,7 @@ from sluicemq.contracts.ordering import TopicPartitioner
 from sluicemq.contracts.partitioner import partition_of
 from sluicemq.contracts.persisted_record import EventKind
 from sluicemq.contracts.routed_record import ROUTED_HEADERS, encode_id
-from sluicemq.contracts.session_event import APPLICATION, InboundExchange
+from sluicemq.contracts.session_event import APPLICATION
 from sluicemq.contracts.session_record import OFFLINE, SessionPart, SessionRecord, StoredWill
 from sluicemq.contracts.session_subscriptions import record_of
 from sluicemq.contracts.shared_record import RESTORED, encode_state_key, is_group
@@ -324,7 +324,7 @@ class _Queues:
                 for subscription in session.subscriptions
             },
             **{
-                session_record.exchange_key(client_id, exchange): InboundExchange(exchange, "confirmed")
+                session_record.exchange_key(client_id, exchange): session_record.InboundExchange(exchange)
                 for exchange in session.inbound
             },
         }

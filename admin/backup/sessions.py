@@ -19,7 +19,6 @@ from sluicemq.contracts.session_event import (
     CommandGiven,
     ConnectionEnded,
     ConnectRequested,
-    InboundExchange,
     LoginCheckRequested,
     QueuedLate,
     SessionEvent,
@@ -27,7 +26,7 @@ from sluicemq.contracts.session_event import (
 )
 from sluicemq.contracts.session_record import (
     CONNECTED,
-    LINGERING,
+    InboundExchange,
     KeyPart,
     PendingReturn,
     SessionPart,
@@ -79,12 +78,7 @@ class StoredSession:
             record.connected_at_ms,
             now_ms if record.state == CONNECTED else record.ended_at_ms,
             [replace(subscription, floors=()) for subscription in self.subscriptions.values()],
-            # The client repeats the PUBLISH of an unconfirmed exchange.
-            [
-                part.packet_id
-                for part in self.parts
-                if isinstance(part, InboundExchange) and part.state == "confirmed"
-            ],
+            [part.id for part in self.parts if isinstance(part, InboundExchange)],
             received,
             self.is_sent_unknown,
             record.user_name,
@@ -105,11 +99,10 @@ class StoredSession:
         for part in self.parts:
             if isinstance(part, StoredWill) and part.connection == self.record.connection:
                 will = part.will
-                due_at_ms = part.due_at_ms
-                if self.record.state == LINGERING:
-                    due_at_ms = self.record.ended_at_ms + 1_000 * will.delay
-                if due_at_ms is not None:
-                    return DelayedWill(will.topic, will.payload, list(will.headers), will.delay, due_at_ms)
+                if part.due_at_ms is not None:
+                    return DelayedWill(
+                        will.topic, will.payload, list(will.headers), will.delay, part.due_at_ms
+                    )
         return None
 
 

@@ -170,7 +170,6 @@ class Scheduler(GroupRole[DelayedPartition]):
             for key in keys:
                 transaction.produce(self._topics.delayed, None, key, headers, partition.number)
             self._publisher.write(transaction, ready)
-            transaction.flush()  # a successor of an earlier release waits for the tombstones, not for the offset
 
         batch.commit([position], write)
         for key in keys:

@@ -13,7 +13,6 @@ hold, it would have dropped them all, and read the log again from offset 100: a 
 from collections import OrderedDict
 from collections.abc import Iterable, Sequence
 
-from msgspec.structs import replace
 from pyroaring import BitMap64
 
 from coordinator.forwarding.backlog import Backlog, decode_offsets, encode_offsets
@@ -58,8 +57,6 @@ class Attachment:
         self.byte_credit = 0
         self._message_credit = 0
         self._max_bytes = min(attach.max_bytes, _MAX_BYTES)
-        self._counts_memory = attach.counts_memory
-        self._reads_lists = attach.payload_cache > 0
         self._id = attach.attachment
         self._budget = budget
         self._shared = SharedParts(budget)
@@ -307,10 +304,8 @@ class Attachment:
             else:
                 continue
             message, at_ms = entry
-            messages.append(
-                entry if self._reads_lists else (replace(message, client_id=self.client_id), at_ms)
-            )
-            self.byte_credit -= message.memory_bytes if self._counts_memory else len(message.value)
+            messages.append(entry)
+            self.byte_credit -= message.memory_bytes
             self._message_credit -= 1
             room -= writer.add(message, at_ms)
         for entry in deferred:

@@ -1,7 +1,9 @@
 """Validates the records of uplinks and of the inbox. Nothing that an edge says about another node is accepted."""
 
 from dataclasses import replace
-from typing import NamedTuple
+from typing import Literal, NamedTuple
+
+import msgspec
 
 from coordinator.intake.publishes import checked_will, read_publish
 from sluicemq.contracts import (
@@ -23,8 +25,8 @@ from sluicemq.contracts.session_event import (
     CommandGiven,
     ConnectionEnded,
     ConnectRequested,
+    ExchangesChanged,
     QueuedLate,
-    WillBegun,
 )
 from sluicemq.contracts.shared_record import RecordHeaders
 from sluicemq.contracts.wall_clock import epoch_ms
@@ -123,17 +125,34 @@ def checked_headers(record: Message) -> RecordHeaders:
 
 def _session_record(record: LogRecord, node: str) -> LogRecord:
     """Session expiry and will delays count from an event's time, so that comes from the coordinator's clock."""
+    if (released := _single_release(record.value)) is not None:
+        return record._replace(value=session_event.encode(released))
     event = session_event.decode_event(record.value, record.headers)
-    if isinstance(event, CommandGiven | QueuedLate | WillBegun) or getattr(event, "node", node) != node:
+    if isinstance(event, CommandGiven | QueuedLate) or getattr(event, "node", node) != node:
         raise RecordError("an edge may only report on its own connections")
     if isinstance(event, ConnectionEnded):
-        event = replace(event, at_ms=epoch_ms(), will_delay=0)
+        event = replace(event, at_ms=epoch_ms())
         return record._replace(value=session_event.encode(event), ended_connection=event.connection)
     if isinstance(event, ConnectRequested):
         will = None if event.will is None else checked_will(event.will, node)
         event = replace(event, at_ms=epoch_ms(), will=will)
         return record._replace(value=session_event.encode(event), headers=session_event.headers_of(event))
     return record
+
+
+class _SingleRelease(msgspec.Struct):
+    type: Literal["q2_released"]
+    connection: str
+    packet_id: int
+
+
+def _single_release(value: bytes | None) -> ExchangesChanged | None:
+    """An edge up to 0.6.0 wrote this event. No upgrade can convert its uplink, because it may still be writing."""
+    try:
+        release = msgspec.json.decode(value or b"", type=_SingleRelease)
+    except ValueError, RecursionError:
+        return None
+    return ExchangesChanged(release.connection, released=(release.packet_id,))
 
 
 def _checked(record: LogRecord, node: str) -> LogRecord:

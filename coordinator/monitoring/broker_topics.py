@@ -89,8 +89,7 @@ class BrokerTopics(Periodic):
 
     def _publishing_node(self) -> str | None:
         for node in sorted({self._node, *(self._coordinators() or ())}):
-            state = self._running(node)
-            if state is not None and state.sessions is not None:  # an older release publishes nothing
+            if self._running(node) is not None:
                 return node
         return None
 

@@ -4,7 +4,7 @@ A message's retained record and the events of its QoS 2 exchange are part of the
 While there are transformations, the router hands back the value to retain instead (ADR 64).
 """
 
-from collections.abc import Callable, Hashable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from functools import partial
 
 from coordinator.context import CoordinatorContext
@@ -20,13 +20,13 @@ from coordinator.publishing.records import (
 from coordinator.retained.quota import RetainedQuota
 from coordinator.subscriptions.pending_routes import RoutesTooLargeError
 from coordinator.subscriptions.route_headers import Header, RouteHeaders, RouteWaits
-from sluicemq.contracts import delayed_record, retained_record, session_event
+from sluicemq.contracts import retained_record, session_event
 from sluicemq.contracts.hooked_record import PASSED_PREFIX, HookedRecord, Notice, is_transformable, moved_away
 from sluicemq.contracts.link.port import InboundMessage, Result
 from sluicemq.contracts.link.publishing import DELAYED_QUOTA_EXCEEDED, RETAINED_QUOTA_EXCEEDED
 from sluicemq.contracts.record_sizes import ENVELOPE_BYTES, packet_limit, record_bytes
 from sluicemq.contracts.retained_record import RetainedRecord
-from sluicemq.contracts.session_event import ExchangeBegun, ExchangeConfirmed, ExchangesChanged, SessionEvent
+from sluicemq.contracts.session_event import ExchangesChanged
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 from sluicemq.formats.topics import DELAYED_PREFIX
@@ -62,7 +62,6 @@ class BatchPublisher:
         self._waits = RouteWaits()
         self._delaying = delaying
         self._retained = retained
-        self._format = context.format
         self._records = PublishRecords(context.topics, context.partitioner)
         self._max_bytes = MAX_PACKET_BYTES + ENVELOPE_BYTES + _ADDED_BYTES
 
@@ -280,22 +279,13 @@ class BatchPublisher:
             if message.exchange:
                 by_connection.setdefault((message.client_id, message.connection_id), []).append(index)
         for (client_id, connection_id), indexes in by_connection.items():
-            key = client_id.encode()
+            confirmed = ExchangesChanged(
+                connection_id, tuple(prepared[index].message.exchange for index in indexes)
+            )
             report = partial(delivered, indexes[0]) if delivered else None
-            for event in self._exchange_events(connection_id, [prepared[index] for index in indexes]):
-                transaction.produce(
-                    self._topics.session_requests, session_event.encode(event), key, on_delivery=report
-                )
-
-    def _exchange_events(self, connection_id: str, prepared: Sequence[Prepared]) -> Iterator[SessionEvent]:
-        """The events commit with their messages, so nobody searches for those and a floor can be 0."""
-        if self._format.sharing() is not None:
-            yield ExchangesChanged(connection_id, tuple(publish.message.exchange for publish in prepared))
-            return
-        for publish in prepared:
-            if publish.slot is None:
-                source = self._partitioner.partition(publish.message.topic.encode())
-            else:
-                source = delayed_record.SOURCES + publish.slot.partition
-            yield ExchangeBegun(connection_id, publish.message.exchange, source, 0)
-            yield ExchangeConfirmed(connection_id, publish.message.exchange)
+            transaction.produce(
+                self._topics.session_requests,
+                session_event.encode(confirmed),
+                client_id.encode(),
+                on_delivery=report,
+            )

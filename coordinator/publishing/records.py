@@ -10,9 +10,9 @@ from sluicemq.contracts.hooked_record import HookedRecord
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.link.port import InboundMessage
 from sluicemq.contracts.ordering import TopicPartitioner
-from sluicemq.contracts.publish_record import encode_headers, packet_id_header, routes_version_header
+from sluicemq.contracts.publish_record import encode_headers, routes_version_header
 from sluicemq.contracts.retained_record import subscriptions_header
-from sluicemq.formats.headers import PACKET_ID, ROUTES, WILL, Headers
+from sluicemq.formats.headers import ROUTES, WILL, Headers
 
 
 class HookedMessage(InboundMessage):
@@ -68,8 +68,6 @@ class PublishRecords:
     ) -> tuple[str, bytes, Headers, int]:
         """The Kafka topic, key, headers and partition of a message. With a slot, it is a delayed one."""
         headers = [*message.headers, *version] if version else message.headers
-        if message.exchange:
-            headers = [*headers, packet_id_header(message.exchange)]
         if slot is not None:
             return self._delayed, slot.key, [*headers, slot.due_header], slot.partition
         key = message.topic.encode()
@@ -78,4 +76,4 @@ class PublishRecords:
 
 def retained_headers(headers: Headers, subscriptions_read: Header) -> Headers:
     """The headers of a publish's retained record, except for its id."""
-    return [*(header for header in headers if header[0] not in (PACKET_ID, WILL, ROUTES)), subscriptions_read]
+    return [*(header for header in headers if header[0] not in (WILL, ROUTES)), subscriptions_read]

@@ -10,18 +10,16 @@ from coordinator.publishing.batch_publisher import BatchPublisher
 from coordinator.publishing.delayed_publisher import DelayedPublisher
 from coordinator.publishing.delayed_quota import DelayedQuota
 from coordinator.publishing.edge_probes import EdgeProbes
-from coordinator.publishing.exchange_search import ExchangeSearch
 from coordinator.publishing.fenced_writer import FencedWriter
 from coordinator.publishing.node_transactions import NodeTransactions
 from coordinator.publishing.prober import Prober
 from coordinator.publishing.publisher import Publisher
-from coordinator.publishing.qos2_recovery import Qos2Recovery
 from coordinator.publishing.router_view import RouterView
 from coordinator.retained.service import RetainedService
 from coordinator.services import Answer, Peer
 from coordinator.subscriptions.service import SubscriptionService
 from sluicemq.contracts import probe_record
-from sluicemq.contracts.link.publishing import GetPublishEnds, ProbeAnswered, PublishEnds, RecoverExchanges
+from sluicemq.contracts.link.publishing import GetPublishEnds, ProbeAnswered, PublishEnds
 from sluicemq.contracts.ordering import TopicPartitioner
 from sluicemq.formats.errors import RecordError
 from sluicemq.kafka_config.errors import KafkaNotReadyError
@@ -77,11 +75,6 @@ class PublishingService:
         )
         self.publish = self._publisher.publish
         """`Link.publish` for the edge in this process."""
-        # Separate, so that a long search for a remote edge delays none of this gateway's own clients (I14).
-        self._recoveries = {
-            is_remote: Qos2Recovery(ExchangeSearch(kafka, topics, partitions), retained.keep_found)
-            for is_remote in (False, True)
-        }
         self._edge_probes = EdgeProbes(context)
         self.router_view = RouterView(partitions[topics.publishes], partitions[topics.subscriptions])
         self.probing = Prober(
@@ -97,7 +90,6 @@ class PublishingService:
         )
         context.services.on_request(ProbeAnswered, self._probe_answered)
         context.services.on_query(GetPublishEnds, self._get_ends)
-        context.services.on_query(RecoverExchanges, self._recover)
 
     def batch_publisher(self, is_stopping: Callable[[], bool]) -> BatchPublisher:
         """A publisher for a thread. Call this in the event loop."""
@@ -162,7 +154,6 @@ class PublishingService:
         self._publisher.stop()
         await asyncio.gather(
             self.fenced.stop(),
-            *(recovery.stop() for recovery in self._recoveries.values()),
             asyncio.to_thread(self._context.reader.unfollow, *self._followed),
         )
 
@@ -187,6 +178,3 @@ class PublishingService:
         self._ends.get(
             partitions, lambda ends: answer(PublishEnds(tuple(ends[partition] for partition in partitions)))
         )
-
-    def _recover(self, peer: Peer, query: RecoverExchanges, answer: Answer) -> None:
-        self._recoveries[peer.is_remote].recover(peer, query, answer)

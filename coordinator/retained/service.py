@@ -1,8 +1,7 @@
 """The coordinator's part of retained messages: the view of `tbmq.msg.retained`, its writer, and reads for edges."""
 
 import asyncio
-import logging
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 
 from coordinator.context import CoordinatorContext
 from coordinator.retained.awaited import AwaitedValues
@@ -17,7 +16,7 @@ from coordinator.retained.reviews import Reviews
 from coordinator.retained.updates import ViewUpdates
 from coordinator.retained.writing import RetainedWriter
 from coordinator.services import Peer
-from sluicemq.contracts import publish_record, retained_record
+from sluicemq.contracts import retained_record
 from sluicemq.contracts.link.retained import (
     CancelRetainedRead,
     NextRetainedPage,
@@ -25,15 +24,9 @@ from sluicemq.contracts.link.retained import (
     ReadRetained,
     Snapshot,
 )
-from sluicemq.contracts.retained_record import RetainedRecord
 from sluicemq.contracts.retained_view import RetainedView
-from sluicemq.formats.errors import RecordError
-from sluicemq.kafka_io import KafkaError, Message
 from sluicemq.kafka_io.barrier import LogBarrier
-from sluicemq.kafka_io.records import position_of, record_headers
 from sluicemq.kafka_io.tail import LogTail
-
-log = logging.getLogger(__name__)
 
 
 class RetainedService:
@@ -53,10 +46,11 @@ class RetainedService:
         self.quota.allowance.is_loading = True
         self._subscriptions_read = subscriptions_read
         self._writer = RetainedWriter(topic, context.publish_appender)
-        self._publishes = context.topics.publishes
         recent = RecentSubscriptions()
         repairs = Repairs(self._writer, counters, lambda node: node == context.node or node in services.peers)
-        self.reviews = Reviews(self.view, self._publishes, context.partitioner, context.publish_appender)
+        self.reviews = Reviews(
+            self.view, context.topics.publishes, context.partitioner, context.publish_appender
+        )
         awaited = AwaitedValues(self.view)
         self._updates = ViewUpdates(self.view, self.quota, repairs, recent, counters, self.reviews, awaited)
         starts = dict.fromkeys(range(partitions), 0)
@@ -102,27 +96,6 @@ class RetainedService:
     def read_header(self) -> tuple[str, bytes]:
         """The `subscriptions-read` header for a publish that is appended now."""
         return retained_record.subscriptions_header(self._subscriptions_read())
-
-    async def keep_found(self, published: Collection[Message]) -> None:
-        """Complete the retained publishes among these, whose legacy gateway failed between its two appends."""
-        for message in published:
-            if message.topic() != self._publishes:
-                continue  # a delayed message is retained when it is due
-            try:
-                record = publish_record.decode(message.key(), message.value(), record_headers(message))
-            except RecordError:  # written by another producer
-                continue
-            if record.retain:
-                await self._retain(RetainedRecord(record, *position_of(message)))
-
-    async def _retain(self, record: RetainedRecord) -> None:
-        winner = self.view.winner(record.topic)
-        if winner is not None and winner.partition == record.partition and winner.offset >= record.offset:
-            return
-        done: asyncio.Future[KafkaError | None] = asyncio.get_running_loop().create_future()
-        self._writer.append_again(record, done.set_result)
-        if (error := await asyncio.shield(done)) is not None:
-            log.warning("Cannot retain the message of %r: %s", record.topic[:80], error)
 
     def _snapshot(self) -> Snapshot:
         return tuple(self._tail.positions.values())

@@ -78,7 +78,6 @@ class Owner(GroupRole[OwnedPartition]):
         self._removal_delay_ms = round(config.app_removal_delay * 1_000)
         self._removal_gate = RemovalGate(kafka, topics)
         self._has_presence = config.presence
-        self._format = context.format
         self._batch_delay = config.batch_delay
         self._pacer = Pacer()
         self._bookkeeping = Pacer()
@@ -130,7 +129,6 @@ class Owner(GroupRole[OwnedPartition]):
             self._removal_delay_ms,
             self._quotas,
             has_presence=self._has_presence,
-            record_format=lambda: self._format.number,
         )
         ownership.removals.is_gated = True
         return OwnedPartition(takeover, self._topics, ownership)

@@ -83,12 +83,8 @@ from sluicemq.contracts.session_event import (
     ConnectionEnded,
     ConnectRequested,
     DisconnectWanted,
-    ExchangeBegun,
-    ExchangeConfirmed,
-    ExchangeReleased,
     ExchangesChanged,
     Granted,
-    InboundExchange,
     LoginChecked,
     LoginCheckRequested,
     QueuedLate,
@@ -98,12 +94,11 @@ from sluicemq.contracts.session_event import (
     Subscribed,
     Subscription,
     Unsubscribed,
-    WillBegun,
 )
 from sluicemq.contracts.session_record import (
     CONNECTED,
-    LINGERING,
     OFFLINE,
+    InboundExchange,
     KeyPart,
     Part,
     PendingReturn,
@@ -151,15 +146,13 @@ class Ownership:
         quotas: Quotas | None = None,
         *,
         has_presence: bool = False,
-        record_format: Callable[[], int] = lambda: 1,
     ) -> None:
-        """`quotas` is None without session limits. `record_format` returns the one that the cluster writes by now."""
-        self._record_format = record_format
+        """`quotas` is None without session limits."""
         self._quotas = quotas
         self._applications = 0
         self._sessions = SessionRecords()
         self._subscriptions = SessionSubscriptions()
-        self._inbound: dict[str, dict[int, InboundExchange]] = {}
+        self._inbound: dict[str, set[int]] = {}
         self._held: dict[Process, set[str]] = {}
         """Client ids by the incarnation that has their connection."""
         self._waiting: set[str] = set()
@@ -218,7 +211,7 @@ class Ownership:
         elif isinstance(part, ReturnPart):
             self.returns.put(client_id, part.name, record if isinstance(record, PendingReturn) else None)
         elif isinstance(record, InboundExchange):
-            self._inbound.setdefault(client_id, {})[record.packet_id] = record
+            self._inbound.setdefault(client_id, set()).add(record.id)
         elif isinstance(record, Progress):
             self._progress[client_id] = record
         elif isinstance(part, WillPart):
@@ -236,12 +229,9 @@ class Ownership:
         elif isinstance(part, str):
             self._subscriptions.decoded.get(client_id, {}).pop(part, None)
         elif isinstance(part, int):
-            self._inbound.get(client_id, {}).pop(part, None)
+            self._inbound.get(client_id, set()).discard(part)
 
     def _restore_session(self, client_id: str, session: SessionRecord | None) -> None:
-        if session is not None and session.state == LINGERING:
-            # A gateway before 0.2.0 was delaying the will itself. Its second report or its loss ends the connection.
-            session = replace(session, state=CONNECTED, ended_at_ms=0)
         if (before := self._sessions.get(client_id)) is not None:
             self._wills.forget_carried(client_id, before.connection)
         self._put(client_id, session)
@@ -272,9 +262,9 @@ class Ownership:
         """The subscriptions of a session that outlives its connection."""
         return tuple(self._subscriptions.of(client_id).values())
 
-    def inbound(self, client_id: str) -> tuple[InboundExchange, ...]:
-        """Its QoS 2 exchanges that are not released yet."""
-        return tuple(self._inbound.get(client_id, {}).values())
+    def inbound(self, client_id: str) -> tuple[int, ...]:
+        """The packet ids of its QoS 2 exchanges that are not released yet."""
+        return tuple(sorted(self._inbound.get(client_id, ())))
 
     # events
 
@@ -315,7 +305,7 @@ class Ownership:
             yield rejection(client_id, event, _CLIENT_IDENTIFIER_NOT_VALID)
             return
         if session is None or session.state == OFFLINE:
-            if event.will is not None and self._record_format() >= 3 and not quota_bytes(event.will):
+            if event.will is not None and not quota_bytes(event.will):
                 self._wills.carry(client_id, event.connection, event.will)
                 yield from self._grant(client_id, event, now_ms, event.will)
             else:
@@ -356,8 +346,6 @@ class Ownership:
             yield from self._wills.drop(client_id, event.connection)
             return
         if session.connection != event.connection:
-            return
-        if event.will_delay:  # only from a gateway before 0.2.0, which repeats the report after that delay
             return
         expiry = session.expiry if event.expiry is None else event.expiry
         # Another incarnation (a restart, or a fence) knows only that the connection is gone.
@@ -402,27 +390,19 @@ class Ownership:
                     if self._sessions[client_id].state == OFFLINE:
                         yield Unsubscribe(client_id, filter)
 
-    def _exchange_begun(self, client_id: str, event: ExchangeBegun, _now_ms: int) -> Iterator[Effect]:
-        if self._is_of_session(client_id, event.connection):
-            exchange = InboundExchange(event.packet_id, "begun", event.source_partition, event.floor)
-            yield self._put_exchange(client_id, exchange)
-
-    def _exchange_confirmed(self, client_id: str, event: ExchangeConfirmed, _now_ms: int) -> Iterator[Effect]:
-        exchange = self._inbound.get(client_id, {}).get(event.packet_id)
-        if exchange is not None and self._is_of_session(client_id, event.connection):
-            yield self._put_exchange(client_id, replace(exchange, state="confirmed"))
-
-    def _exchange_released(self, client_id: str, event: ExchangeReleased, now_ms: int) -> Iterator[Effect]:
-        changed = ExchangesChanged(event.connection, released=(event.packet_id,))
-        return self._exchanges_changed(client_id, changed, now_ms)
-
     def _exchanges_changed(self, client_id: str, event: ExchangesChanged, _now_ms: int) -> Iterator[Effect]:
         if not self._is_of_session(client_id, event.connection):
             return
+        unreleased = self._inbound.setdefault(client_id, set())
         for packet_id in event.confirmed:
-            yield self._put_exchange(client_id, InboundExchange(packet_id, "confirmed"))
+            is_new = packet_id not in unreleased
+            unreleased.add(packet_id)
+            yield Store(
+                exchange_key(client_id, packet_id), InboundExchange(packet_id), can_wait=True, is_new=is_new
+            )
         for packet_id in event.released:
-            if self._inbound.get(client_id, {}).pop(packet_id, None) is not None:
+            if packet_id in unreleased:
+                unreleased.remove(packet_id)
                 yield Store(exchange_key(client_id, packet_id), None, can_wait=True)
 
     def _progressed(self, client_id: str, event: ApplicationProgress, _now_ms: int) -> Iterator[Effect]:
@@ -690,7 +670,6 @@ class Ownership:
             is_sent_unknown=session.is_sent_unknown,
             application=self._progress.get(client_id),
             packet_ids=session.packet_ids,
-            may_decline=session.is_persistent,
             history=session.history,
             left_groups_below_qos_2=self.returns.may_have_messages(client_id) and not session.has_lowered_qos,
         )
@@ -702,7 +681,7 @@ class Ownership:
         if stored is None:
             return
         due_at_ms = offline.ended_at_ms + stored.will.delay * 1_000
-        if stored.begun_at_ms is not None or due_at_ms <= back_at_ms or not stored.will.delay:
+        if due_at_ms <= back_at_ms or not stored.will.delay:
             yield from self._wills.publish(client_id, offline.connection)
         else:
             yield self._wills.wait(client_id, stored, due_at_ms)
@@ -725,7 +704,7 @@ class Ownership:
         for filter in self._subscriptions.pop(client_id):
             yield Unsubscribe(client_id, filter)
             yield Store(subscription_key(client_id, filter), None)
-        for packet_id in self._inbound.pop(client_id, {}):
+        for packet_id in sorted(self._inbound.pop(client_id, ())):
             yield Store(exchange_key(client_id, packet_id), None)
         if self._progress.pop(client_id, None) is not None:
             yield Store(progress_key(client_id), None)
@@ -740,12 +719,6 @@ class Ownership:
     def _is_of_session(self, client_id: str, connection: str) -> bool:
         session = self._sessions.get(client_id)
         return session is not None and session.connection == connection
-
-    def _put_exchange(self, client_id: str, exchange: InboundExchange) -> Store:
-        exchanges = self._inbound.setdefault(client_id, {})
-        is_new = exchange.packet_id not in exchanges
-        exchanges[exchange.packet_id] = exchange
-        return Store(exchange_key(client_id, exchange.packet_id), exchange, can_wait=True, is_new=is_new)
 
     def _pending_of(self, clients: Iterable[str]) -> Iterator[tuple[str, ConnectRequested]]:
         for client_id in sorted(clients):
@@ -818,12 +791,8 @@ _APPLIERS: dict[type, Callable[[Ownership, str, Any, int], Iterator[Effect]]] = 
     ConnectRequested: Ownership._connect,
     LoginCheckRequested: Ownership._check_login,
     ConnectionEnded: Ownership._ended,
-    WillBegun: lambda *_: iter(()),  # only from a gateway before 0.2.0
     Subscribed: Ownership._subscribed,
     Unsubscribed: Ownership._unsubscribed,
-    ExchangeBegun: Ownership._exchange_begun,
-    ExchangeConfirmed: Ownership._exchange_confirmed,
-    ExchangeReleased: Ownership._exchange_released,
     ExchangesChanged: Ownership._exchanges_changed,
     ApplicationProgress: Ownership._progressed,
     SharesDeclined: Ownership._declined,

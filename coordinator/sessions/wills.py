@@ -3,7 +3,7 @@
 A will is stored with its CONNECT. If the connection's end triggers it, or its node is lost, one transaction publishes
 and deletes it after its delay. Any other end deletes it.
 
-In format 3, the session's own record *carries* an ordinary will for as long as the connection lasts. Each connect and
+The session's own record *carries* an ordinary will for as long as the connection lasts. Each connect and
 each end rewrites that record anyway, so the will needs a record of its own only if it has to wait for its delay.
 """
 

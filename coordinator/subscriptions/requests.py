@@ -68,7 +68,7 @@ class SubscriptionRequests:
     def _compare(self, node: str, expected: list[tuple[bytes, int]], answer: Answer) -> None:
         has = self._state.locations.has
         differing = [key for key, checksum in expected if not has(key, node, checksum)]
-        answer(SubscriptionsContradicted(differing, is_compared=True))
+        answer(SubscriptionsContradicted(differing))
 
     def _remove_leftovers(self, peer: Peer, _query: RemoveLeftovers, answer: Answer) -> None:
         keys = self._state.locations.keys_at(Location(peer.node, is_clean=True))

@@ -200,8 +200,7 @@ class Integration(ABC):
         [code] = await connection.subscribe([Subscription(EXCLUSIVE_PREFIX + topic)])
         if code < FAILURE or code == ReasonCode.QUOTA_EXCEEDED:
             return code < FAILURE
-        is_old = code == ReasonCode.TOPIC_FILTER_INVALID
-        remedy = "upgrade the gateway" if is_old else f"allow {self._topics}/# in the login's rules"
+        remedy = f"allow {self._topics}/# in the login's rules"
         raise IntegrationError(f"{connection.name} answered {reason_text(code)} for {topic}: {remedy}")
 
 

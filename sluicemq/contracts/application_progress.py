@@ -8,7 +8,8 @@ from itertools import chain, pairwise
 from sluicemq.contracts.persisted_record import Message
 
 MOST_LISTED = 20_000
-"""Up to this many offsets in `Progress.acked`, returned messages are listed there, where release 0.2.0 finds them."""
+"""Up to this many offsets in `Progress.acked`, returned messages are listed there. Unlike spans, they can be counted,
+and they take less room where returned and kept messages alternate."""
 NO_REPEATS = '{"marks":{},"seen":{}}'
 """The empty deduplication state (`sluicemq.contracts.persisted_log.Repeats.to_json`)."""
 

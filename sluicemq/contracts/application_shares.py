@@ -117,7 +117,3 @@ class GroupDeduplication:
 
 def _hash(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()
-
-
-EntityMarks = GroupDeduplication
-"""Its name in earlier releases."""

@@ -20,9 +20,6 @@ from sluicemq.formats.topics import DELAYED_PREFIX, MAX_DELAY, validate_topic
 DUE_AT = "due-at"
 """When it is to be published, ms since 1970."""
 
-SOURCES = 2_000_000
-"""The QoS 2 exchange of a delayed publish adds this to its partition to form the source partition."""
-
 CANCELLED = ("cancelled", b"1")
 """The header of a tombstone whose message was cancelled instead of published."""
 
@@ -121,5 +118,5 @@ def published_headers(
         (name, published(name, value))
         for name, value in headers
         # With a packet id, QoS 2 recovery could mistake this message for a newer exchange of the client.
-        if name not in (DUE_AT, h.PACKET_ID)
+        if name != DUE_AT
     ]

@@ -124,7 +124,7 @@ class Repeats:
 
     @classmethod
     def from_json(cls, text: str) -> Repeats:
-        """Parse the output of `to_json`, or the older format that listed every filter.
+        """Parse the output of `to_json`.
 
         Raises:
             RecordError: It is malformed.
@@ -139,9 +139,9 @@ class Repeats:
             for client_id, line in lines.items():
                 by_line[line].append(client_id)
             for line, clients in by_line.items():
-                for source, filters in json_text.load(line.encode()).items():
-                    for name in filters:
-                        found._seen[int(source)].setdefault(_group_of(str(name)), set()).update(clients)
+                for source, groups in json_text.load(line.encode()).items():
+                    for group in groups:
+                        found._seen[int(source)].setdefault(str(group), set()).update(clients)
         except (
             msgspec.DecodeError,
             ValueError,
@@ -484,7 +484,3 @@ class PartitionFold:
         changes.deleted.update(offset for offset in changes.received if offset < self._stored_below)
         changes.received.clear()
         changes.added.clear()
-
-
-Backlog = PendingBacklog
-"""Its name in earlier releases."""

@@ -98,11 +98,6 @@ def connection_headers(client_id: str, node: str, protocol: int) -> h.Headers:
     return [(h.CLIENT_ID, client_id.encode()), (h.NODE, node.encode()), (h.PROTOCOL, str(protocol).encode())]
 
 
-def packet_id_header(packet_id: int) -> tuple[str, bytes]:
-    """The header by which QoS 2 recovery finds a persistent session's publish."""
-    return (h.PACKET_ID, str(packet_id).encode())
-
-
 def property_headers(properties: MessageProperties) -> h.Headers:
     """The headers that carry MQTT 5 properties; only those that are set, user properties last."""
     found: h.Headers = []

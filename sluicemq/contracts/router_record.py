@@ -7,7 +7,7 @@ CLAIMS, POSITIONS, HEARTBEATS = PARTITIONS = range(3)
 """A claim has an empty value; its offset + 1 is the number of a new generation. The others are JSON (`typed_json`)."""
 KEY = b"router"
 REMOVALS = CLAIMS
-"""The partition of each `Removal`. Routers of earlier releases never read it."""
+"""The partition of each `Removal`."""
 
 STANDBY, STARTING, ROUTING, YIELDING = "standby", "starting", "routing", "yielding"
 """A router can take over; has the active role and is catching up; has caught up; is stopping, failing or stuck."""

@@ -105,21 +105,6 @@ class StoredHistory:
     """Oldest first; only from the end of a connection."""
 
 
-@dataclass(frozen=True, slots=True)
-class InboundExchange:
-    """A QoS 2 message from the client that is not released yet."""
-
-    packet_id: int
-    state: str = "begun"
-    """`begun`, or `confirmed` once PUBREC may have been sent."""
-    source_partition: int = 0
-    """The message's partition of `tbmq.msg.all`, or `delayed_record.SOURCES` plus its partition of
-    `tbmq.msg.delayed`.
-    """
-    floor: int = 0
-    """A lower bound of the message's offset."""
-
-
 @dataclass(slots=True, unsafe_hash=True)  # not frozen, which would triple the cost of creating one
 class ConnectRequested:
     """A client has sent CONNECT."""
@@ -155,7 +140,7 @@ class ConnectRequested:
     is_stranger: bool = False
     """Whether it has an integration's client id, but is no integration that resumes its session."""
     may_repeat: bool = False
-    """Whether its node understands `Rejected.wants_repeat`. It is set only in the first request of a connection."""
+    """Whether the owner may answer `Rejected.wants_repeat`: only in the first request of a connection."""
     subject: str = ""
     """With `credentials`, its `Login`."""
 
@@ -192,8 +177,6 @@ class ConnectionEnded:
     expiry: int | None
     """The session expiry at disconnect; None if unchanged."""
     at_ms: int
-    will_delay: int = 0
-    """Only from gateways before 0.2.0: seconds for which the node delays the will, until a second event."""
     sent: tuple[int, ...] = ()
     """Unacknowledged deliveries, which are resent with DUP: offsets in `tbmq.msg.persisted`, or in an APPLICATION's
     Kafka topic.
@@ -207,15 +190,6 @@ class ConnectionEnded:
     history: StoredHistory | None = None
     reason: str = ""
     """For its presence message; empty if unknown."""
-
-
-@dataclass(frozen=True, slots=True)
-class WillBegun:
-    """Only from gateways before 0.2.0, which announced a will before they published it themselves. It is ignored."""
-
-    connection: str
-    at_ms: int
-    """The node's clock, ms since 1970: the will's record has this time or a later one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -238,38 +212,14 @@ class Unsubscribed:
 
 
 @dataclass(frozen=True, slots=True)
-class ExchangeBegun:
-    """A QoS 2 PUBLISH arrived."""
-
-    connection: str
-    packet_id: int
-    source_partition: int
-    floor: int
-
-
-@dataclass(frozen=True, slots=True)
-class ExchangeConfirmed:
-    """The QoS 2 message is durable in Kafka."""
-
-    connection: str
-    packet_id: int
-
-
-@dataclass(frozen=True, slots=True)
-class ExchangeReleased:
-    """PUBREL arrived."""
-
-    connection: str
-    packet_id: int
-
-
-@dataclass(frozen=True, slots=True)
 class ExchangesChanged:
-    """In format 2, this stands for the three events above, for any number of packet ids."""
+    """QoS 2 exchanges of a persistent session, by packet id."""
 
     connection: str
     confirmed: tuple[int, ...] = ()
+    """Their messages are in the same transaction."""
     released: tuple[int, ...] = ()
+    """Their PUBRELs have arrived."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -338,7 +288,8 @@ class Granted:
     session_present: bool
     expiry: int
     subscriptions: tuple[Subscription, ...] = ()
-    inbound: tuple[InboundExchange, ...] = ()
+    inbound: tuple[int, ...] = ()
+    """The packet ids of the client's QoS 2 messages that it has not released."""
     moved: bool = False
     """Whether the session's previous connection was on another gateway."""
     is_partial: bool = False
@@ -351,8 +302,6 @@ class Granted:
     """An APPLICATION's position in its Kafka topic; None if it has not started reading."""
     packet_ids: tuple[int, ...] = ()
     """As in `SessionRecord`."""
-    may_decline: bool = False
-    """Set for a persistent session, because nodes up to 0.5.0 send `SharesDeclined` only then."""
     history: StoredHistory | None = None
     left_groups_below_qos_2: bool = False
     """Whether it is or was a member of share groups, and has never left one at QoS 2 or lowered that."""
@@ -403,12 +352,8 @@ SessionEvent = (
     ConnectRequested
     | LoginCheckRequested
     | ConnectionEnded
-    | WillBegun
     | Subscribed
     | Unsubscribed
-    | ExchangeBegun
-    | ExchangeConfirmed
-    | ExchangeReleased
     | ExchangesChanged
     | ApplicationProgress
     | SharesDeclined
@@ -421,12 +366,8 @@ _NAMES: dict[type, str] = {
     ConnectRequested: "connect",
     LoginCheckRequested: "check_login",
     ConnectionEnded: "ended",
-    WillBegun: "will_begun",
     Subscribed: "subscribed",
     Unsubscribed: "unsubscribed",
-    ExchangeBegun: "q2_begun",
-    ExchangeConfirmed: "q2_confirmed",
-    ExchangeReleased: "q2_released",
     ExchangesChanged: "q2_changed",
     ApplicationProgress: "progress",
     SharesDeclined: "declined",
@@ -522,6 +463,3 @@ def from_fields[T](kind: type[T], fields: dict[str, Any]) -> T:
 
 _EVENTS: dict[str, type[SessionEvent]] = {_NAMES[kind]: kind for kind in get_args(SessionEvent)}
 _ANSWERS: dict[str, type[SessionAnswer]] = {_NAMES[kind]: kind for kind in get_args(SessionAnswer)}
-
-Refused = Rejected
-"""Its name in earlier releases."""

@@ -2,7 +2,7 @@
 
 All records of a client are in the partition of its client id, and only that partition's owner writes them. The keys:
 
-* client id: the session. In format 3, its headers have its connection's will, unless that is large.
+* client id: the session. Its headers have its connection's will, unless that is large.
 * client id + U+0000 + filter: a subscription.
 * client id + U+0000 + U+0000, followed by `q2:<packet id>` for an inbound QoS 2 exchange, `will:<connection>` for a
   will (stored in the headers, see will_record.py), `app` for an APPLICATION's progress, `return:<name>` for
@@ -26,7 +26,6 @@ from sluicemq.contracts.presence_record import PresenceChange
 from sluicemq.contracts.session_event import (
     NEVER,
     ConnectRequested,
-    InboundExchange,
     StoredHistory,
     Subscription,
     from_fields,
@@ -37,8 +36,8 @@ from sluicemq.contracts.will_record import Will
 from sluicemq.formats.errors import ContractError, RecordError
 from sluicemq.formats.headers import Headers
 
-CONNECTED, LINGERING, OFFLINE = "connected", "lingering", "offline"
-"""Session states: connected; disconnected while the node still delays its will; disconnected."""
+CONNECTED, OFFLINE = "connected", "offline"
+"""Session states."""
 _EXCHANGE = SEPARATOR + "q2:"
 _PROGRESS = SEPARATOR + "app"
 _WILL = SEPARATOR + "will:"
@@ -58,6 +57,14 @@ class Part(Enum):
 
 
 @dataclass(frozen=True, slots=True)
+class InboundExchange:
+    """A QoS 2 message from the client that is not released yet."""
+
+    id: int
+    """Its packet id. The message is in Kafka, and PUBREC may have been sent."""
+
+
+@dataclass(frozen=True, slots=True)
 class WillPart:
     """The will of one connection."""
 
@@ -71,9 +78,7 @@ class StoredWill:
     connection: str
     will: Will = field(default=_NO_WILL, metadata=IN_HEADERS)
     due_at_ms: int | None = None
-    """When to publish it unless the session resumes; None while the connection's node is responsible for it."""
-    begun_at_ms: int | None = None
-    """Only from releases before 0.2.0, and ignored."""
+    """When to publish it unless the session resumes; None while its connection lasts."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -351,7 +356,3 @@ def decode_subscription(value: bytes) -> Subscription:
         return from_fields(Subscription, json_text.load(value))
     except _INVALID:
         raise RecordError(MALFORMED) from None
-
-
-KeptWill = StoredWill
-"""Its name in earlier releases."""

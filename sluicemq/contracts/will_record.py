@@ -48,7 +48,7 @@ class Will:
 
 
 def will_header(connection: str) -> tuple[str, bytes]:
-    """The header by which an owner finds a will that a lost gateway has already published."""
+    """The header that marks a publish as this connection's will."""
     return (WILL, connection.encode())
 
 

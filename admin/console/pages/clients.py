@@ -15,7 +15,6 @@ from sluicemq.contracts.wall_clock import epoch_ms
 
 STATES = {
     "connected": ("Connected", "good"),
-    "lingering": ("Will pending", "warn"),
     "offline": ("Offline", "quiet"),
 }
 

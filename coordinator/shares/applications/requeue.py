@@ -8,7 +8,7 @@ from sluicemq.contracts.application_shares import source_of
 from sluicemq.contracts.link.application_shares import parse_group
 from sluicemq.contracts.shared_record import RecordHeaders, encode_dispatched
 
-# Ascending ids, which the dispatchers of earlier releases do not take for duplicates.
+# Ascending ids, which are not taken for duplicates.
 _IDS = count(time.time_ns() // 1_000)
 
 

@@ -7,7 +7,6 @@ from sluicemq.contracts import session_event
 from sluicemq.contracts.link.port import Done, Link, Log, call_each
 from sluicemq.contracts.session_event import (
     CommandGiven,
-    ExchangeReleased,
     ExchangesChanged,
     QueuedLate,
     SessionEvent,
@@ -30,14 +29,14 @@ class SessionEvents:
     def send(self, client_id: str, event: SessionEvent, done: Done | None = None) -> None:
         """Append an event; `done` is called once it is durable, rejected or fenced."""
         self._waiting.append((client_id, event, done))
-        self._batcher.add(client_id, _RELEASE_PAUSES if isinstance(event, ExchangeReleased) else 1)
+        self._batcher.add(client_id, _RELEASE_PAUSES if isinstance(event, ExchangesChanged) else 1)
 
     def flush(self) -> None:
         """Pass the waiting events to the link now."""
         self._batcher.begin_now(self._pause)
         while self._waiting:
             client_id, event, done = self._waiting.popleft()
-            if isinstance(event, ExchangeReleased) and self._link.allows_format_2:
+            if isinstance(event, ExchangesChanged):
                 event, done = self._with_next_releases(event, done)
             self._link.append(
                 Log.SESSION_EVENTS,
@@ -48,15 +47,15 @@ class SessionEvents:
                 connection_id="" if isinstance(event, CommandGiven | QueuedLate) else event.connection,
             )
 
-    def _with_next_releases(self, first: ExchangeReleased, done: Done | None) -> tuple[SessionEvent, Done]:
-        """One event for a connection's consecutive PUBRELs. Each packet id has at most one pending."""
-        packet_ids = [first.packet_id]
+    def _with_next_releases(self, first: ExchangesChanged, done: Done | None) -> tuple[SessionEvent, Done]:
+        """One event for a connection's consecutive PUBRELs. An edge confirms no exchange itself."""
+        packet_ids = list(first.released)
         callbacks = [done]
         while self._waiting:
             _, event, done = self._waiting[0]
-            if not isinstance(event, ExchangeReleased) or event.connection != first.connection:
+            if not isinstance(event, ExchangesChanged) or event.connection != first.connection:
                 break
             self._waiting.popleft()
-            packet_ids.append(event.packet_id)
+            packet_ids += event.released
             callbacks.append(done)
         return ExchangesChanged(first.connection, released=tuple(packet_ids)), partial(call_each, callbacks)

@@ -13,9 +13,7 @@ from edge.gateway.subscriptions.writer import PendingWrites
 from edge.mqtt.inflight import Inbound, Session
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.states import State
-from sluicemq.contracts.link.port import Link
-from sluicemq.contracts.link.publishing import RecoverExchanges
-from sluicemq.contracts.session_event import APPLICATION, Granted, InboundExchange
+from sluicemq.contracts.session_event import APPLICATION, Granted
 from sluicemq.contracts.shared_record import is_group
 
 
@@ -24,7 +22,6 @@ class PersistentSessions:
 
     def __init__(
         self,
-        link: Link,
         subscribing: NodeSubscriptions,
         devices: Devices | None,
         applications: Applications,
@@ -32,7 +29,6 @@ class PersistentSessions:
         limits: ServerLimits,
     ) -> None:
         """`devices` is None if the cluster has no store."""
-        self._link = link
         self._subscribing = subscribing
         self._returning = returning
         self._limits = limits
@@ -45,24 +41,15 @@ class PersistentSessions:
         """Restore a session, then call back, now or later, with its inbound QoS 2 state."""
         devices = self._devices
         handle = connection.handle
+        ready = partial(accept, self._inbound(granted.inbound))
         if devices is None or handle is None or not handle.is_persistent:
-            self._subscribing.resume(connection, granted, partial(accept, self._inbound(granted.inbound)))
+            self._subscribing.resume(connection, granted, ready)
+        elif not _is_open(connection):
             return
-
-        def recovered(exchanges: Sequence[InboundExchange]) -> None:
-            if not _is_open(connection):
-                return
-            ready = partial(accept, self._inbound(exchanges))
-            if handle.client_type == APPLICATION:
-                self._resume_application(connection, granted, ready)
-            else:
-                self._resume_device(devices, connection, granted, ready)
-
-        if all(exchange.state == "confirmed" for exchange in granted.inbound):
-            recovered(granted.inbound)
+        elif handle.client_type == APPLICATION:
+            self._resume_application(connection, granted, ready)
         else:
-            query = RecoverExchanges(granted.client_id, granted.inbound)
-            self._link.ask(query, lambda answer: recovered(answer.exchanges))
+            self._resume_device(devices, connection, granted, ready)
 
     def leave(self, connection: Connection, is_persistent: bool, done: Callable[[], None]) -> None:
         """Stop serving a connection's subscriptions, remove them unless the session persists, and call back.
@@ -135,14 +122,13 @@ class PersistentSessions:
             connection.is_persistent = True
             self._subscribing.resume(connection, granted, lambda: then() if _is_open(connection) else None)
 
-    def _inbound(self, exchanges: Sequence[InboundExchange]) -> Session | None:
-        """The core's state for the confirmed exchanges. The client repeats the PUBLISH of any other."""
-        confirmed = [exchange for exchange in exchanges if exchange.state == "confirmed"]
-        if not confirmed:
+    def _inbound(self, packet_ids: Sequence[int]) -> Session | None:
+        """The core's state for the exchanges that await their PUBREL."""
+        if not packet_ids:
             return None
         session = Session(self._limits.maximum_queued, self._limits.maximum_queued_bytes)
-        for exchange in confirmed:
-            session.inbound.put(exchange.packet_id, Inbound.QOS_2_CONFIRMED)
+        for packet_id in packet_ids:
+            session.inbound.put(packet_id, Inbound.QOS_2_CONFIRMED)
         return session
 
     def _feeds(self, connection: Connection) -> Devices | Applications | None:

@@ -63,7 +63,7 @@ class DeliveryPipeline:
         )
         self._applications = Applications(context, local, deduplication, session_events, memory)
         self.sessions = PersistentSessions(
-            link, subscribing, devices, self._applications, returning, config.mqtt_limits
+            subscribing, devices, self._applications, returning, config.mqtt_limits
         )
         self.rates = open_rates(config)
 

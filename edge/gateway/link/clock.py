@@ -71,13 +71,13 @@ class ClusterClock:
                 self._due_at = asked_at
             if answer.cancelled():
                 return
-            if now_ms := answer.result().now_ms:
-                offset = now_ms / 1_000 - asked_at  # too large by up to `waited`
-                has_better = is_slow and self._offset is not None and 0 <= offset - self._offset <= waited
-                if waited <= prompt and not has_better:
-                    self._offset = offset
-                if waited <= prompt or not self._has_answer:  # a late answer is better than none
-                    self._correct(now_ms, min(waited, prompt))
+            now_ms = answer.result().now_ms
+            offset = now_ms / 1_000 - asked_at  # too large by up to `waited`
+            has_better = is_slow and self._offset is not None and 0 <= offset - self._offset <= waited
+            if waited <= prompt and not has_better:
+                self._offset = offset
+            if waited <= prompt or not self._has_answer:  # a late answer is better than none
+                self._correct(now_ms, min(waited, prompt))
             self._has_answer = True
 
         answer = ask(link, DescribeCluster())

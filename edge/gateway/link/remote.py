@@ -30,7 +30,6 @@ class RemoteLink(Link):
     """Implements `sluicemq.contracts.link.port.Link`."""
 
     is_remote = True
-    allows_format_2 = False
 
     def __init__(
         self,

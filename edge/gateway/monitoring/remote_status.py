@@ -65,9 +65,8 @@ class RemoteStatus:
         self._take(status)
 
     def _renewed(self, renewal: LeaseRenewed) -> None:
-        if renewal.status is not None:
-            self._renewed_at = self._clock()
-            self._take(renewal.status)
+        self._renewed_at = self._clock()
+        self._take(renewal.status)
 
     def _take(self, status: CoordinatorStatus) -> None:
         self.coordinator = status.node

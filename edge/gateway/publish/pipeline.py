@@ -11,7 +11,7 @@ from edge.gateway.tracing.tracing import Tracing
 from sluicemq.contracts.link.port import Link, Result
 from sluicemq.contracts.link.publishing import ProbeAnswered, ProbeSent, SendProbe
 from sluicemq.contracts.probe_record import ProbeAnswer
-from sluicemq.contracts.session_event import ExchangeReleased
+from sluicemq.contracts.session_event import ExchangesChanged
 from sluicemq.telemetry.disk_reserve import DiskReserve
 from sluicemq.telemetry.stall_watchdog import StallWatchdog
 
@@ -100,4 +100,5 @@ class PublishPipeline:
             connection.held_bytes += 1  # so that the client's next connection waits for it, as for a publish
             self._spool.exchanges.release(client_id, packet_id, spooled)
         else:
-            self._session_events.send(client_id, ExchangeReleased(connection.id, packet_id), logged)
+            released = ExchangesChanged(connection.id, released=(packet_id,))
+            self._session_events.send(client_id, released, logged)

@@ -56,18 +56,16 @@ class Attach(msgspec.Struct, frozen=True, array_like=True, tag=True):
     """The offsets that earlier connections may have sent at QoS 2, without getting a PUBREC."""
     most_unknown: _Count = 0
     """After the loss of a node, that may be any of so many oldest QoS 2 messages."""
-    counts_memory: bool = False
-    """Whether a message costs its `Message.memory_bytes` of credit. An edge before 0.5.0 counts only payloads."""
     is_late: bool = False
     """Whether its client may have been connected for some time: it has asked before, or was accepted offline."""
     asked_at_ms: int = 0
     """The same holds if the request is old, as after a forwarder's freeze."""
     payload_cache: _Count = 0
-    """The bytes of payloads that the edge keeps for later pages. With 0, it reads no references (`link.pages`)."""
+    """The bytes of payloads that the edge keeps for later pages. See `link.pages`."""
 
 
 class Credit(msgspec.Struct, frozen=True, array_like=True, tag=True):
-    """The edge has room for this many more messages and bytes. The last message may overdraw the bytes."""
+    """The edge has room for this many more messages and `Message.memory_bytes`. The last one may overdraw those."""
 
     client_id: ClientId
     messages: int

@@ -42,11 +42,8 @@ class ClusterInfo(Event, frozen=True):
     """The largest packet that the cluster's topics allow."""
     is_node_id_taken: bool
     """Whether a gateway or coordinator has the edge's node id."""
-    now_ms: int = 0
+    now_ms: int
     """The coordinator's clock."""
-    checks_settings: bool = False
-    compares_subscriptions: bool = False
-    """Coordinators set both, because edges up to 0.5.0 look at them."""
 
 
 class DescribeCluster(Query[ClusterInfo], frozen=True):
@@ -72,8 +69,8 @@ class CheckSettings(Query[SettingsChecked], frozen=True):
 class LeaseRenewed(Event, frozen=True):
     """Shows that the link works in both directions."""
 
-    status: CoordinatorStatus | None = None
-    """It spares the edge a query (I28). Coordinators up to 0.5.0 omit it."""
+    status: CoordinatorStatus
+    """It spares the edge a query (I28)."""
 
 
 class Heartbeat(Request, frozen=True):

@@ -1,6 +1,6 @@
 """Requests and events between an edge and its coordinator, and their MessagePack encoding.
 
-A class's name and its field names are the wire format. Add fields with defaults, and rename nothing.
+A class's name and its field names are the wire format, so a change of them needs a new cluster version.
 """
 
 import msgspec

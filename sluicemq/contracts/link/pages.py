@@ -49,8 +49,8 @@ class PageWriter:
         if id(message.headers) in self._indexes:
             return _REFERENCE_BYTES
         size = message.memory_bytes - MESSAGE_BYTES
-        digest = self._digest_of(message) if self._sent.max_bytes else b""
-        if not (digest or (message.is_listed and self._sent.max_bytes)):
+        digest = self._digest_of(message)
+        if not (digest or message.is_listed):
             return _ENCODING_BYTES + size
         if digest:
             if digest in self._payloads or self._sent.get(digest):

@@ -128,10 +128,6 @@ class Link(Protocol):
         """Whether the coordinator is another process. The edge then holds a lease, and its writes can be fenced."""
 
     @property
-    def allows_format_2(self) -> bool:
-        """Whether all components are known to read such records. A remote edge is not told."""
-
-    @property
     def pending(self) -> int:
         """Records that Kafka has not acknowledged yet."""
 

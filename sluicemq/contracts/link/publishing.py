@@ -1,13 +1,8 @@
-"""Link messages of the publish path: probes, end offsets and QoS 2 recovery."""
-
-from typing import Annotated
-
-import msgspec
+"""Link messages of the publish path: probes and end offsets."""
 
 from sluicemq.contracts.link.messages import Event, Query, Request
 from sluicemq.contracts.link.port import Result
 from sluicemq.contracts.probe_record import ProbeAnswer
-from sluicemq.contracts.session_event import InboundExchange
 
 DELAYED_QUOTA_EXCEEDED = Result("the cluster holds its maximum number of delayed messages")
 RETAINED_QUOTA_EXCEEDED = Result("the cluster's quota of retained messages is used up")
@@ -43,16 +38,3 @@ class PublishEnds(Event, frozen=True):
 
 class GetPublishEnds(Query[PublishEnds], frozen=True):
     """Get offsets above those of all publishes that this edge has settled."""
-
-
-class ExchangesRecovered(Event, frozen=True):
-    """The exchanges whose message is in Kafka, all confirmed."""
-
-    exchanges: tuple[InboundExchange, ...]
-
-
-class RecoverExchanges(Query[ExchangesRecovered], frozen=True):
-    """Determine the outcome of a resumed session's inbound QoS 2 exchanges."""
-
-    client_id: str
-    exchanges: Annotated[tuple[InboundExchange, ...], msgspec.Meta(max_length=65_535)]

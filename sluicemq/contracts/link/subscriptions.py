@@ -25,8 +25,6 @@ class SubscriptionsContradicted(Event, frozen=True):
     """These subscriptions are deleted, offline or at another node. The edge rewrites those that it still holds."""
 
     keys: list[bytes]
-    is_compared: bool = False
-    """Set in the answer to a query with `checksums`, because edges up to 0.5.0 look at it."""
 
 
 class CheckSubscriptions(Query[SubscriptionsContradicted], frozen=True):

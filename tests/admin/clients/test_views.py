@@ -14,7 +14,7 @@ from sluicemq.contracts import retained_record, session_record, subscription_rec
 from sluicemq.contracts.application_progress import Progress
 from sluicemq.contracts.publish_record import MessageProperties, PublishRecord
 from sluicemq.contracts.retained_record import RetainedRecord
-from sluicemq.contracts.session_event import InboundExchange, Subscription
+from sluicemq.contracts.session_event import Subscription
 from sluicemq.contracts.session_record import CONNECTED, OFFLINE, SessionRecord, StoredWill
 from sluicemq.contracts.subscription_record import SubscriptionRecord
 from sluicemq.contracts.will_record import Will
@@ -109,7 +109,7 @@ def test_will_and_progress_are_tracked_per_session() -> None:
     view.take(session_record.session_key("id"), session_record.encode(SESSION))
     kept = Subscription("a", 1)
     view.take(session_record.subscription_key("id", "a"), session_record.encode(kept))
-    view.take(session_record.exchange_key("id", 3), session_record.encode(InboundExchange(3)))
+    view.take(session_record.exchange_key("id", 3), session_record.encode(session_record.InboundExchange(3)))
     progress = Progress(7, acked=(9, 12, 20, 21))
     view.take(session_record.progress_key("id"), session_record.encode(progress))
     assert view.place("id") == ApplicationProgress(7, 4)

@@ -9,13 +9,10 @@ from confluent_kafka import Message, Producer, TopicPartition
 
 from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
-from sluicemq.contracts import delayed_record, publish_record
+from sluicemq.contracts import publish_record
 from sluicemq.contracts.kafka_topics import KafkaTopics
-from sluicemq.contracts.partitioner import partition_of
-from sluicemq.contracts.session_event import InboundExchange
 from sluicemq.kafka_io.clients import new_consumer
 from sluicemq.kafka_io.records import position_of, record_headers
-from tests.coordinator.publishing.test_batch_publisher import search
 from tests.live.peers import Peer, eventually
 from tests.nodes import Cluster, Starting
 
@@ -54,7 +51,7 @@ def logs(cluster: Cluster) -> Iterator[tuple[Log, Log]]:
 
 
 async def test_each_delayed_message_is_published_once_on_any_gateway(
-    start: Starting, logs: tuple[Log, Log], cluster: Cluster
+    start: Starting, logs: tuple[Log, Log]
 ) -> None:
     published, delayed = logs
     (first, gw1), (second, _) = await asyncio.gather(start("gw1"), start("gw2"))
@@ -64,7 +61,6 @@ async def test_each_delayed_message_is_published_once_on_any_gateway(
         properties = Properties(message_expiry_interval=30, user_properties=(("n", str(number)),))
         topic = f"$delayed/{1 + number % 3}/t/{number % 7}"
         assert await peer.publish(topic, str(number), 1 + number % 2, properties=properties) == 0
-    await check_exchanges(cluster, "c1")
 
     await eventually(lambda: len(published.look()) >= 40, "all are published")
     await eventually(lambda: sum(m.value() is None for m in delayed.look()) == 40, "all are taken out")
@@ -75,7 +71,7 @@ async def test_each_delayed_message_is_published_once_on_any_gateway(
         assert (record.topic, record.qos, record.client_id) == (f"t/{number % 7}", 1 + number % 2, "c1")
         assert record.properties.user_properties == (("n", str(number)),)
         assert (record.properties.published_at_ms or 0) >= began_ms + 1_000
-        assert not {"due-at", "packet-id"} & dict(record_headers(message)).keys()
+        assert "due-at" not in dict(record_headers(message))
     counted = [gateway.counters for gateway in (first, second)]
     assert sum(counters.delayed_published for counters in counted) == 40
     assert sum(counters.delayed_accepted for counters in counted) == 40
@@ -107,14 +103,3 @@ async def test_the_delayed_message_quota_is_enforced(
     assert await other.publish("$delayed/4294967/t", "x", 1) == 0
     for each in (peer, other):
         each.client.drop()
-
-
-async def check_exchanges(cluster: Cluster, client_id: str) -> None:
-    """Recovery finds delayed QoS 2 messages, but not those that were never sent."""
-    source = delayed_record.SOURCES + partition_of(b"t/1", PARTITIONS)
-    begun = [
-        (client_id, InboundExchange(packet_id, "begun", source, 0)) for packet_id in (*range(1, 50), 999)
-    ]
-    found = await asyncio.to_thread(search, cluster, begun)
-    assert found
-    assert 999 not in {exchange.packet_id for _, exchange in found}

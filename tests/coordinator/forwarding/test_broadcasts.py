@@ -47,11 +47,8 @@ async def test_devices_that_read_at_different_times_share_one_transfer(world, so
     assert (world.budget.total, edge.memory.read_ahead.total) == (0, 0)
 
 
-@pytest.mark.parametrize("is_old", [False, True], ids=["evicted by other streams", "an edge of 0.4.0"])
-async def test_an_edge_without_the_payload_gets_it_again(world, edge, is_old):
+async def test_an_edge_without_the_payload_gets_it_again(world, edge):
     cache, chunks = edge.devices._streams._payloads, world.route(1, padding=100_000)
-    if is_old:
-        cache.max_bytes = 0
     for name in FLEET[:3]:
         assert await drain(edge, await connect(edge, [name])) == [chunks]
         cache.use(name.encode(), b"", cache.max_bytes)

@@ -116,6 +116,12 @@ def test_a_fence_applies_from_its_offset_until_the_edge_confirms_the_end(topic):
     assert not topic.uplink.state.fenced
 
 
+def test_a_release_that_an_edge_up_to_0_6_0_has_left_in_its_uplink_is_converted(topic):
+    topic.append(Log.SESSION_EVENTS, b"c", b'{"type":"q2_released","connection":"one","packet_id":7}')
+    [record] = topic.effects().records
+    assert session_event.decode_event(record.value) == session_event.ExchangesChanged("one", released=(7,))
+
+
 def test_too_many_fences_end_the_lease(topic):
     for number in range(MAX_FENCED + 1):
         topic.fence(str(number))

@@ -76,18 +76,16 @@ async def cluster(monkeypatch):
 
 
 async def test_the_first_values_follow_the_last_nodes_report(cluster):
-    cluster.report(GW2, replace(GW1, sessions=None))  # an older release, which publishes nothing
+    cluster.live.remove("gw1")
+    cluster.report(GW2)
     assert cluster.published() == {}
     cluster.report(EDGE1)
     values = cluster.published()
     assert values["version"].startswith("SluiceMQ version ")
     assert values["uptime"] == "5 seconds"
-    assert (values["clients/connected"], values["clients/total"], values["subscriptions/count"]) == (
-        "6",
-        "6",
-        "9",
-    )
-    assert (values["messages/received"], values["messages/sent"]) == ("14", "9")
+    assert (values["clients/connected"], values["clients/total"]) == ("4", "4")
+    assert values["subscriptions/count"] == "6"
+    assert (values["messages/received"], values["messages/sent"]) == ("7", "9")
     assert (values["publish/messages/dropped"], values["load/messages/received/1min"]) == ("1", "0.00")
 
 

@@ -10,7 +10,6 @@ from confluent_kafka import Message, Producer
 from coordinator.publishing.batch_publisher import BatchPublisher
 from coordinator.publishing.delayed_publisher import DelayedPublisher, SpooledMessage
 from coordinator.publishing.delayed_quota import DelayedQuota
-from coordinator.publishing.exchange_search import ExchangeSearch
 from coordinator.retained.quota import RetainedQuota
 from coordinator.subscriptions.pending_routes import RoutesTooLargeError
 from sluicemq.contracts import delayed_record, publish_record, retained_record, session_event
@@ -19,10 +18,8 @@ from sluicemq.contracts.link.port import InboundMessage
 from sluicemq.contracts.link.publishing import DELAYED_QUOTA_EXCEEDED
 from sluicemq.contracts.ordering import DEFAULT_RULES, TopicPartitioner
 from sluicemq.contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS
-from sluicemq.contracts.record_format import Sharing
 from sluicemq.contracts.retained_record import subscriptions_header
 from sluicemq.contracts.retained_view import RetainedView
-from sluicemq.contracts.session_event import ExchangeBegun, ExchangeConfirmed, InboundExchange
 from sluicemq.kafka_io.clients import new_transactional_producer
 from sluicemq.kafka_io.offsets import Offsets
 from sluicemq.kafka_io.ranges import RangeReader
@@ -52,7 +49,6 @@ def batch_publisher(cluster, delayed_max=0):
         version=(),
     )
     context = SimpleNamespace(kafka=cluster.kafka, topics=cluster.topics, partitioner=PARTITIONER)
-    context.format = SimpleNamespace(sharing=lambda: None)
     return BatchPublisher(
         context,
         routes,
@@ -64,12 +60,6 @@ def batch_publisher(cluster, delayed_max=0):
 def publish(cluster, producer, messages):
     publisher = batch_publisher(cluster)
     publisher.write(Transaction(producer, cluster.kafka), publisher.prepare(messages))
-
-
-def search(cluster, begun):
-    topics = cluster.topics
-    searching = ExchangeSearch(cluster.kafka, topics, {topics.publishes: 3, topics.delayed: 3})
-    return searching.find(begun)
 
 
 @pytest.fixture
@@ -88,12 +78,6 @@ def records(cluster: Cluster, topic: str) -> list[Message]:
     reader = RangeReader(cluster.kafka)
     ends = offsets.ends(topic)
     return [record for number, end in ends.items() for record in reader.records(topic, number, 0, end)]
-
-
-def begun_exchanges(cluster):
-    found = records(cluster, cluster.topics.session_requests)
-    events = (session_event.decode_event(record.value(), record_headers(record)) for record in found)
-    return [event for event in events if isinstance(event, ExchangeBegun)]
 
 
 def test_a_retained_record_has_the_offset_of_its_publish(cluster: Cluster, producer: Producer) -> None:
@@ -131,42 +115,8 @@ def test_an_aborted_transaction_leaves_no_records(cluster: Cluster, producer: Pr
         assert not records(cluster, topic)
 
 
-def test_recovery_finds_exactly_the_logged_exchanges(cluster, producer):
-    delayed = publication("$delayed/9/t", b"2", retain=True, exchange=2)
-    publish(
-        cluster, producer, [publication("t"), publication("t", b"1", exchange=1), publication("t"), delayed]
-    )
-    producer.commit_transaction(30)
-    events = [
-        session_event.decode_event(record.value())
-        for record in records(cluster, cluster.topics.session_requests)
-    ]
-    assert events[1::2] == [ExchangeConfirmed("connection", 1), ExchangeConfirmed("connection", 2)]
-    source = PARTITIONER.partition(b"t")
-    assert [(event.source_partition, event.floor) for event in events[::2]] == [
-        (source, 0),
-        (delayed_record.SOURCES + source, 0),
-    ]
-    logged = [
-        ("c", InboundExchange(event.packet_id, "begun", event.source_partition, event.floor))
-        for event in events[::2]
-    ]
-    missing = [
-        ("other", InboundExchange(1, "begun", source, 0)),
-        ("c", InboundExchange(1, "begun", source, 2)),  # a later use of the packet id
-        ("c", InboundExchange(1, "begun", (source + 1) % 3, 0)),
-        ("c", InboundExchange(1, "begun", (source + 2) % 3, 1 << 63)),
-        ("c", InboundExchange(1, "begun", 99, 0)),
-        ("c", InboundExchange(4, "begun", source, 0)),
-    ]
-    found = search(cluster, logged + missing)
-    assert {begun: record.value() for begun, record in found.items()} == {logged[0]: b"1", logged[1]: b"2"}
-    assert not records(cluster, cluster.topics.retained)
-
-
-def test_format_2_has_one_event_for_the_exchanges_of_a_connection():
+def test_the_exchanges_of_a_connection_share_one_event():
     publisher, transaction = batch_publisher(SimpleNamespace(kafka="", topics=KafkaTopics())), Mock()
-    publisher._format.sharing = Sharing
     publisher.write(
         transaction, publisher.prepare([publication("t", exchange=packet_id) for packet_id in (7, 0, 3)])
     )

@@ -3,17 +3,16 @@
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
-from functools import partial
 from types import SimpleNamespace
 
 import pytest
-from confluent_kafka import Message, TopicPartition
+from confluent_kafka import TopicPartition
 
 from coordinator.retained import repairs
 from coordinator.retained.service import RetainedService
 from coordinator.services import Services
 from sluicemq.configuration.sections.node import CoordinatorSection
-from sluicemq.contracts import publish_record, retained_record
+from sluicemq.contracts import retained_record
 from sluicemq.contracts.ordering import DEFAULT_RULES, TopicPartitioner
 from sluicemq.contracts.partitioner import partition_of
 from sluicemq.contracts.publish_record import MessageProperties, PublishRecord
@@ -162,41 +161,6 @@ async def test_an_expired_message_gets_a_tombstone(cluster: Cluster, start: Star
     await eventually(lambda: in_log(cluster, "long ago") == [(3, False), (3, True)], "the log is repaired")
     await start("gw3")
     assert in_log(cluster, "of another") == [(2, False)]  # clocks differ
-
-
-def noted(durable: asyncio.Event, *_: object) -> None:
-    durable.set()
-
-
-async def test_a_killed_gateways_publish_is_retained_on_recovery(cluster: Cluster, start: Starting) -> None:
-    """A QoS 2 message that is only in `tbmq.msg.all`, and one without RETAIN."""
-    node = await start("gw1")
-    published: list[Message] = []
-    for topic, retain in (("kept", True), ("not", False), ("newer", True)):
-        record = PublishRecord(topic, b"x", node="gw2", qos=2, retain=retain)
-        durable = asyncio.Event()
-        node.appender.append(
-            cluster.topics.publishes,
-            b"x",
-            topic.encode(),
-            publish_record.encode_headers(record),
-            partial(noted, durable),
-        )
-        await asyncio.wait_for(durable.wait(), TIMEOUT)
-    consumer = new_consumer(cluster.kafka, {"enable.partition.eof": True})
-    consumer.assign([TopicPartition(cluster.topics.publishes, partition, 0) for partition in range(3)])
-    while len(published) < 3:
-        message = consumer.poll(TIMEOUT)
-        assert message is not None
-        if message.error() is None:
-            published.append(message)
-    consumer.close()
-    newer = partition_of(b"newer", 3)
-    await node.append(RetainedRecord(PublishRecord("newer", b"y", retain=True), newer, 99))
-    await node.service.keep_found(published)
-    await node.caught_up()
-    assert (node.held("not"), node.held("newer")) == (None, 99)
-    assert node.held("kept") is not None
 
 
 @pytest.mark.parametrize("commits", [True, False])

@@ -22,7 +22,7 @@ from edge.mqtt.packets import Connect, Subscription, Will
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
 from sluicemq.contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_headers
-from sluicemq.contracts.session_event import ConnectRequested, SessionEvent, WillBegun
+from sluicemq.contracts.session_event import ConnectRequested, SessionEvent
 from sluicemq.contracts.will_record import Will as WillRecord
 from sluicemq.kafka_config.timeouts import round_trip
 from sluicemq.kafka_io.offsets import first_ends
@@ -308,7 +308,6 @@ async def test_a_lost_gateways_wills_are_published_once(
         "plain": killed("a", f"{topic}/plain", retain=True),
         "large": killed("b", f"{topic}/large", payload=large),
         "empty": killed("c", f"{topic}/empty", payload=b""),
-        "begun": killed("d", f"{topic}/begun"),
         "waits": killed("f", f"{topic}/waits", 60, properties=said),
         "expires": killed("g", f"{topic}/expires", 1, properties=Properties(will_delay_interval=60)),
         "resumed": killed("h", f"{topic}/resumed", 60, properties=Properties(will_delay_interval=60)),
@@ -316,7 +315,6 @@ async def test_a_lost_gateways_wills_are_published_once(
     durable, began_at_ms = Durable(), time.time_ns() // 1_000_000
     for kind, request in wills.items():
         SessionEvents(gateway.edge.context.link).send(f"{name}-{kind}", request, durable.one())
-    SessionEvents(gateway.edge.context.link).send(f"{name}-begun", WillBegun("d", began_at_ms), durable.one())
     await durable.all()
     back = await join(two[0], f"{name}-resumed", 60)
     assert present(back)

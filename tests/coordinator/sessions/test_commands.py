@@ -66,10 +66,6 @@ CASES: dict[str, tuple[list[SessionEvent], list[str]]] = {
     "a will that waits goes out when its session is cleared": (
         [willing("a", expiry=60, delay=5), CLEARING, left("a")], ["will of a", "clear"]
     ),
-    "the same where the node had begun to wait": (
-        [willing("a", expiry=60, delay=5), ended("a", will_delay=5), CLEARING, left("a")],
-        ["will of a", "clear"],
-    ),
     "an APPLICATION is cleared": (
         [app("a"), ended("a"), CLEARING], ["topic goes at 600000", "done ()"]
     ),

@@ -1,7 +1,6 @@
 """The transitions and effects of the session owner's state machine."""
 
 from collections.abc import Sequence
-from dataclasses import replace
 
 import pytest
 
@@ -29,19 +28,15 @@ from sluicemq.contracts.session_event import (
     ApplicationProgress,
     ConnectionEnded,
     ConnectRequested,
-    ExchangeBegun,
-    ExchangeConfirmed,
-    ExchangeReleased,
+    ExchangesChanged,
     Granted,
-    InboundExchange,
     Rejected,
     SessionEvent,
     Subscribed,
     Subscription,
     Unsubscribed,
-    WillBegun,
 )
-from sluicemq.contracts.session_record import LINGERING, PendingReturn, StoredWill, WillPart, decode_key
+from sluicemq.contracts.session_record import PendingReturn, decode_key
 from sluicemq.contracts.will_record import Will
 
 ID = "id"
@@ -64,11 +59,9 @@ def app(connection: str, node: str = "gw1", expiry: int = 60, clean: bool = Fals
     return connect(connection, node, expiry, clean, type=APPLICATION)
 
 
-def ended(
-    connection: str, node: str = "gw1", expiry: int | None = None, at_ms: int = 0, will_delay: int = 0
-) -> SessionEvent:
+def ended(connection: str, node: str = "gw1", expiry: int | None = None, at_ms: int = 0) -> SessionEvent:
     """A connection's end at a given time."""
-    return ConnectionEnded(node, f"{node}-boot", connection, expiry, at_ms, will_delay)
+    return ConnectionEnded(node, f"{node}-boot", connection, expiry, at_ms)
 
 
 def willing(
@@ -167,15 +160,6 @@ CASES: dict[str, tuple[list[SessionEvent], list[str]]] = {
         [connect("a", boot="1"), connect("b", boot="2")],
         ["disconnect a@gw1", "grant b@gw1"],
     ),
-    "a will waits": ([connect("a", expiry=60), ended("a", will_delay=5)], []),
-    "a will waits, and the client comes back": (
-        [connect("a", expiry=60), ended("a", will_delay=5), connect("b", "gw2")],
-        ["disconnect a@gw1"],
-    ),
-    "the will that waited is settled": (
-        [connect("a", expiry=60), ended("a", will_delay=5), connect("b", "gw2"), ended("a")],
-        ["grant b@gw2 present"],
-    ),
     "a will, published by its node": ([willing("a"), ended("a")], []),
     "a will, left by its node": ([willing("a"), left("a")], ["will of a"]),
     "a will is left before who waits is accepted": (
@@ -257,12 +241,9 @@ def test_subscriptions_and_exchanges_come_with_the_grant() -> None:
         subscribed("a", "x", "y", "z"),
         subscribed("other", "w"),
         Unsubscribed("gw1", "a", ("y", "never")),
-        ExchangeBegun("a", 1, 2, 3),
-        ExchangeBegun("a", 2, 2, 3),
-        ExchangeConfirmed("a", 2),
-        ExchangeConfirmed("a", 9),
-        ExchangeBegun("a", 3, 2, 3),
-        ExchangeReleased("a", 3),
+        ExchangesChanged("a", confirmed=(1, 2, 3)),
+        ExchangesChanged("other", confirmed=(9,)),
+        ExchangesChanged("a", released=(3, 4)),
         ended("a"),
     )
     [*_, answer] = ownership.apply(ID, connect("b", "gw2", expiry=60), 0)
@@ -275,9 +256,8 @@ def test_subscriptions_and_exchanges_come_with_the_grant() -> None:
             True,
             60,
             (Subscription("x", 1), Subscription("z", 1)),
-            (InboundExchange(1, "begun", 2, 3), InboundExchange(2, "confirmed", 2, 3)),
+            (1, 2),
             moved=True,
-            may_decline=True,
         ),
     )
 
@@ -394,7 +374,7 @@ def test_stored_records_restore_the_state() -> None:
     for client, events in (
         (
             "one",
-            [connect("a", expiry=60), subscribed("a", "x"), ExchangeBegun("a", 1, 0, 0), connect("b", "gw2")],
+            [connect("a", expiry=60), subscribed("a", "x"), ExchangesChanged("a", (1,)), connect("b", "gw2")],
         ),
         ("two", [connect("c", expiry=9), subscribed("c", "y"), ended("c")]),
         (
@@ -445,21 +425,21 @@ def released(effects: Sequence[Effect]) -> list:
 
 def test_the_end_of_a_members_session_returns_its_shared_messages() -> None:
     owned = member_of_a_group()
-    effects = owned.apply(ID, ConnectionEnded("gw1", "gw1-boot", "c1", None, 0, 0, (7, 9)), 0)
+    effects = owned.apply(ID, ConnectionEnded("gw1", "gw1-boot", "c1", None, 0, (7, 9)), 0)
     assert released(effects) == []  # It may come back.
     assert released(owned.apply(ID, connect("c2", clean=True, expiry=100), 1)) == [(7, 9)]
     owned = member_of_a_group()
-    effects = owned.apply(ID, ConnectionEnded("gw1", "gw1-boot", "c1", 0, 0, 0, (7,)), 0)
+    effects = owned.apply(ID, ConnectionEnded("gw1", "gw1-boot", "c1", 0, 0, (7,)), 0)
     assert released(effects) == [(7,)]
     owned = member_of_a_group()
-    owned.apply(ID, ConnectionEnded("gw1", "gw1-boot", "c1", None, 0, 0, (7,)), 0)
+    owned.apply(ID, ConnectionEnded("gw1", "gw1-boot", "c1", None, 0, (7,)), 0)
     assert released(owned.expire(100_000)) == [(7,)]
 
 
 @pytest.mark.parametrize("expiry", [0, 100])
 def test_only_a_session_that_would_get_an_ended_members_queue_waits_for_its_return(expiry: int) -> None:
     owned = member_of_a_group()
-    owned.apply(ID, ConnectionEnded("gw1", "gw1-boot", "c1", None, 0, 0), 0)
+    owned.apply(ID, ConnectionEnded("gw1", "gw1-boot", "c1", None, 0), 0)
     at_once = owned.apply(ID, connect("c2", clean=True, expiry=expiry), 1)
     afterwards = list(owned.returns.take(owned.returns.next_read(lambda *_: True), Portion()))
     assert Clear(ID) in afterwards
@@ -471,9 +451,9 @@ def test_only_a_session_that_would_get_an_ended_members_queue_waits_for_its_retu
     assert (granted.connection, granted.session_present, others) == ("c2", False, [])
 
 
-def unfed(connection: str, node: str = "gw1", will_delay: int = 0) -> SessionEvent:
+def unfed(connection: str, node: str = "gw1") -> SessionEvent:
     """A connection's end before any delivery."""
-    return ConnectionEnded(node, f"{node}-boot", connection, None, 0, will_delay, is_unfed=True)
+    return ConnectionEnded(node, f"{node}-boot", connection, None, 0, is_unfed=True)
 
 
 def granted_at_last(*events: SessionEvent, is_lost: bool) -> Granted:
@@ -483,7 +463,7 @@ def granted_at_last(*events: SessionEvent, is_lost: bool) -> Granted:
     if is_lost:
         owned.lose(("gw1", "gw1-boot"), 0)
     else:
-        owned.apply(ID, ConnectionEnded("gw1", "gw1-boot", "a", None, 0, 0, (7, 9)), 0)
+        owned.apply(ID, ConnectionEnded("gw1", "gw1-boot", "a", None, 0, (7, 9)), 0)
     effects: list[Effect] = []
     for event in events:
         effects = owned.apply(ID, event, 0)
@@ -502,9 +482,8 @@ def granted_at_last(*events: SessionEvent, is_lost: bool) -> Granted:
         [],
         [connect("b", "gw2", 60), unfed("b", "gw2")],
         [connect("b", "gw2", 60), unfed("b", "gw2"), connect("c", expiry=60), unfed("c")],
-        [connect("b", "gw2", 60), unfed("b", "gw2", will_delay=5), unfed("b", "gw2")],
     ],
-    ids=["nobody between", "one", "two", "one whose will waited"],
+    ids=["nobody between", "one", "two"],
 )
 def test_sent_offsets_survive_a_connection_without_deliveries(
     between: list[SessionEvent], is_lost: bool
@@ -516,7 +495,7 @@ def test_sent_offsets_survive_a_connection_without_deliveries(
 
 @pytest.mark.parametrize("is_lost", [False, True])
 def test_a_connection_with_deliveries_replaces_the_sent_offsets(is_lost: bool) -> None:
-    end = ConnectionEnded("gw2", "gw2-boot", "b", None, 0, 0, (9,))
+    end = ConnectionEnded("gw2", "gw2-boot", "b", None, 0, (9,))
     granted = granted_at_last(connect("b", "gw2", 60), end, connect("z", expiry=60), is_lost=is_lost)
     assert (granted.sent, granted.is_sent_unknown) == ((9,), False)
 
@@ -578,20 +557,6 @@ def test_a_lost_gateways_will_waits_for_its_delay_or_the_sessions_end(
             )
     session_end = {65_000: ["clear"]} if expiry == 60 and back_at_ms is None else {}
     assert {at: words for at, words in happened.items() if words} == expected | session_end
-
-
-@pytest.mark.parametrize("is_reported", [True, False])
-def test_a_will_that_a_gateway_before_0_2_0_was_delaying_comes_once(is_reported) -> None:
-    stored = run(willing("a", expiry=60, delay=10))[0].session(ID)
-    ownership = Ownership()
-    ownership.restore(ID, WillPart("a"), StoredWill("a", Will("t", b"gone", (), 10)))
-    ownership.restore(ID, None, replace(stored, state=LINGERING, ended_at_ms=1_000))
-    if is_reported:  # The gateway has published it, and then stopped.
-        assert ownership.apply(ID, WillBegun("a", 11_000), 11_000) == []
-        assert said(ownership.apply(ID, ended("a", expiry=60, at_ms=11_000), 11_000)) == []
-    effects = [*ownership.lose(GW1, 20_000), *ownership.expire(30_000)]
-    assert said(effects) == ([] if is_reported else ["will of a"])
-    assert said(ownership.apply(ID, connect("b", "gw2", 60), 31_000)) == ["grant b@gw2 present"]
 
 
 @pytest.mark.parametrize(("back_at_ms", "expected"), [(7_000, []), (13_000, ["will of a"])])

@@ -21,7 +21,6 @@ from sluicemq.contracts.session_event import (
     ConnectionEnded,
     ConnectRequested,
     DisconnectWanted,
-    ExchangeReleased,
     ExchangesChanged,
     Rejected,
     Subscribed,
@@ -217,15 +216,12 @@ def test_deferred_bookkeeping_survives_a_crash_at_any_point(seed):
     for _ in range(300):
         number = chance.randint(1, 3)
         begun = ExchangesChanged("c1", confirmed=(number,))
-        log.append(ExchangeReleased("c1", number) if number in open_ids else begun)
+        log.append(ExchangesChanged("c1", released=(number,)) if number in open_ids else begun)
         open_ids ^= {number}
         effects = decide(owned, *log[owned.next_offset :])
         is_deferred = owned.defer(effects)
         assert is_deferred == bool(committed), "only the CONNECT is awaited"
-        exchanges = {
-            exchange.packet_id: exchange.state for exchange in owned.ownership._inbound["id"].values()
-        }
-        assert exchanges == dict.fromkeys(open_ids, "confirmed")
+        assert set(owned.ownership.inbound("id")) == open_ids
         if not is_deferred or chance.random() < 0.1:
             for effect in owned.to_commit([] if is_deferred else effects):
                 if isinstance(effect, Store):

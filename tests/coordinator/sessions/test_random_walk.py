@@ -8,7 +8,6 @@ Presence is postponed at random. It reports every grant and end once and in orde
 stored session after every transaction, and with the gateways at the end.
 """
 
-import math
 import random
 from collections import Counter, deque
 from dataclasses import dataclass, field, replace
@@ -178,9 +177,7 @@ class World:
         self.now = 1
         self.log: deque[SessionEvent] = deque()
         self.stored: dict[bytes, object] = {}
-        upgraded_at = (0, 100_000, math.inf, 0)[seed % 4]
-        self.record_format = lambda: 3 if self.now > upgraded_at else 2
-        self.owner = Ownership(REMOVAL_DELAY_MS, has_presence=True, record_format=self.record_format)
+        self.owner = Ownership(REMOVAL_DELAY_MS, has_presence=True)
         self.gateways = {node: Gateway(node, f"{node}-0") for node in ("gw1", "gw2", "gw3")}
         self.dead: list[Process] = []
         self.oracle = Oracle()
@@ -314,7 +311,7 @@ class World:
         choice = self.random.random()
         if choice < 0.05:
             self.now += 1
-            self.owner = Ownership(REMOVAL_DELAY_MS, has_presence=True, record_format=self.record_format)
+            self.owner = Ownership(REMOVAL_DELAY_MS, has_presence=True)
             for key, record in self.stored.items():
                 self.owner.restore(*decode_key(key), record)  # type: ignore[arg-type]
             for client_id, due_at_ms in self.removals.items():

@@ -68,7 +68,7 @@ def test_malformed_headers_are_rejected(headers: list[tuple[str, bytes | None]] 
 def test_the_expiry_begins_when_it_is_published() -> None:
     headers: list[tuple[str, bytes | None]] = [
         ("qos", b"2"), ("message-expiry", b"60"), ("published-at", b"5"), ("user-property:due-at", b"x"),
-        ("packet-id", b"5"), ("due-at", b"9"),
+        ("due-at", b"9"),
     ]  # fmt: skip
     assert delayed_record.published_headers(headers, 77, "gw1") == [
         ("qos", b"2"), ("message-expiry", b"60"), ("published-at", b"77"), ("user-property:due-at", b"x"),

@@ -65,7 +65,6 @@ WORDS = sorted(
         "DEVICE",
         "APPLICATION",
         "gw1",
-        "q2_begun",
         "a/b",
         *session_event._NAMES.values(),
     }

@@ -256,13 +256,6 @@ def test_deduplication_state_splits_and_joins() -> None:
     assert join_repeats(*split_repeats(text)) == text == Repeats.from_json(text).to_json()
 
 
-def test_legacy_deduplication_state_with_all_filters_is_read() -> None:
-    repeats = Repeats.from_json('{"marks":{"0":7},"seen":{"a":{"0":["f","g/#"]},"b":{"0":["$share/g/f"]}}}')
-    assert repeats.is_repeat(0, 7, "a", "h")
-    assert repeats.is_repeat(0, 7, "b", "$share/g/f")
-    assert not repeats.is_repeat(0, 7, "b", "f")
-
-
 @pytest.mark.parametrize(
     "text", ["", "[]", "{}", '{"marks":{"a":1},"seen":{}}', '{"marks":{},"seen":{"a":{"0":["f"]}}}']
 )

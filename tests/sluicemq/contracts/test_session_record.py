@@ -3,10 +3,11 @@
 import pytest
 
 from sluicemq.contracts.application_progress import Progress
-from sluicemq.contracts.session_event import NEVER, ConnectRequested, InboundExchange, Subscription
+from sluicemq.contracts.session_event import NEVER, ConnectRequested, Subscription
 from sluicemq.contracts.session_record import (
     CONNECTED,
     OFFLINE,
+    InboundExchange,
     Part,
     SessionPart,
     SessionRecord,
@@ -73,10 +74,10 @@ def test_malformed_keys_are_rejected(key: bytes | None) -> None:
         (b"id", ADMINISTERED),
         (b"id", SessionRecord(OFFLINE, "gw1", "b1", "c1", NEVER, 3, "DEVICE", 7, 8, True, PENDING)),
         (b"id\0a", Subscription("a", 1, subscription_id=5)),
-        (b"id\0\0q2:3", InboundExchange(3, "confirmed", 1, 2)),
+        (b"id\0\0q2:3", InboundExchange(3)),
         (b"id\0\0app", Progress(7, acked=(9, 10), received=(8,))),
         (b"id\0\0will:c1", StoredWill("c1", Will("t", b"gone"))),
-        (b"id\0\0will:c1", StoredWill("c1", Will("t", b"gone", (("qos", b"2"),), 60), 1_000, 7)),
+        (b"id\0\0will:c1", StoredWill("c1", Will("t", b"gone", (("qos", b"2"),), 60), 1_000)),
     ],
 )
 def test_a_record_round_trips(key: bytes, record: SessionRecord | SessionPart) -> None:

@@ -92,7 +92,6 @@ class Buffer:
                 *self._limits,
                 sent,
                 most_unknown,
-                counts_memory=True,
                 is_late=is_late,
                 asked_at_ms=epoch_ms(),
                 payload_cache=payload_cache,

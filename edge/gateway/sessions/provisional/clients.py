@@ -29,7 +29,7 @@ from sluicemq.contracts.session_event import ConnectionEnded as Ended
 from sluicemq.contracts.session_event import (
     ConnectRequested,
     DisconnectWanted,
-    ExchangeReleased,
+    ExchangesChanged,
     Granted,
     Rejected,
 )
@@ -155,8 +155,8 @@ class SpoolingClients:
         if is_contradicted or has_stale_exchanges:
             if not answer.session_present:
                 handle.expiry = 0  # or the next CONNACK would present this empty session as the client's own
-            for exchange in answer.inbound:  # the client has discarded them, and will reuse their ids
-                self._events.send(handle.client_id, ExchangeReleased(handle.id, exchange.packet_id))
+            if answer.inbound:  # the client has discarded them, and will reuse their ids
+                self._events.send(handle.client_id, ExchangesChanged(handle.id, released=answer.inbound))
             self._reconnect(handle)
         elif handle.may_precede_will and self._registry[handle].has_published:
             self._reconnect(handle)  # so that it announces itself again, after that will

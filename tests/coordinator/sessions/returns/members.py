@@ -23,7 +23,6 @@ from sluicemq.contracts.application_progress import Progress
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.link.port import Result
 from sluicemq.contracts.persisted_log import PartitionFold
-from sluicemq.contracts.record_format import NEWEST_FORMAT
 from sluicemq.contracts.routed_record import decode_route
 from sluicemq.contracts.session_event import (
     APPLICATION,
@@ -166,7 +165,6 @@ class Members:
             tenants=TenantRecords(),
             write_state=lambda *_: None,
             counters=Counters(),
-            format=SimpleNamespace(number=NEWEST_FORMAT),
             partitions=defaultdict(lambda: 1),
             topic_cache=SimpleNamespace(problem=lambda _: None),
             config=SimpleNamespace(

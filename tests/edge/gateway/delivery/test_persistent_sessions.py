@@ -1,4 +1,4 @@
-"""A client is accepted only after its QoS 2 exchanges are recovered and its subscriptions rerouted."""
+"""A client is accepted only after its subscriptions are rerouted."""
 
 from collections.abc import Callable
 from types import SimpleNamespace
@@ -9,22 +9,19 @@ import pytest
 from edge.gateway.delivery.persistent_sessions import PersistentSessions
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.states import State
-from sluicemq.contracts.link.publishing import ExchangesRecovered
-from sluicemq.contracts.session_event import APPLICATION, DEVICE, Granted, InboundExchange
-from tests.links import FakeLink
+from sluicemq.contracts.session_event import APPLICATION, DEVICE, Granted
 
-GRANTED = Granted(
-    "c", "handle", session_present=True, expiry=60, moved=True, inbound=(InboundExchange(7, "begun", 0, 0),)
-)
+GRANTED = Granted("c", "handle", session_present=True, expiry=60, moved=True)
 
 
 class Resuming:
     """One connection, with fakes whose operations the test completes."""
 
-    def __init__(self, client_type: str = DEVICE, *, is_persistent: bool = True) -> None:
+    def __init__(
+        self, client_type: str = DEVICE, *, is_persistent: bool = True, state=State.AWAITING_ACCEPT
+    ) -> None:
         self.done: list[str] = []
         self.waiting: list[Callable[[], None]] = []
-        self.link = FakeLink()
         feeding = SimpleNamespace(
             resume=self._resume,
             open=lambda *_: None,
@@ -33,14 +30,13 @@ class Resuming:
         )
         parts: Any = {
             "subscribing": SimpleNamespace(resume=self._serve),
-            "link": self.link,
             "devices": feeding,
             "applications": feeding,
             "returning": None,
             "limits": ServerLimits(),
         }
         connection: Any = SimpleNamespace(
-            core=SimpleNamespace(state=State.AWAITING_ACCEPT), is_persistent=False,
+            core=SimpleNamespace(state=state), is_persistent=False,
             handle=SimpleNamespace(client_type=client_type, is_persistent=is_persistent),
         )  # fmt: skip
         kept = PersistentSessions(**parts)
@@ -49,9 +45,6 @@ class Resuming:
 
     def make_ready(self) -> None:
         """Complete the session lookup."""
-        [(query, answered)] = self.link.unanswered
-        assert query.exchanges == GRANTED.inbound
-        answered(ExchangesRecovered(()))
         if self.waiting and self.connection.handle.client_type == APPLICATION:
             self.finish()
 
@@ -89,8 +82,7 @@ def test_a_non_persistent_resume_also_waits_for_rerouting() -> None:
 
 @pytest.mark.parametrize("client_type", [DEVICE, APPLICATION])
 def test_a_client_that_disconnected_meanwhile_is_not_served(client_type: str) -> None:
-    resuming = Resuming(client_type)
-    resuming.connection.core.state = State.CLOSED
+    resuming = Resuming(client_type, state=State.CLOSED)
     resuming.make_ready()
     assert resuming.done == []
 

@@ -54,7 +54,6 @@ async def test_it_asks_only_while_no_renewal_of_the_lease_brings_the_status(monk
     assert (status.coordinator, status.router_failure().reason, link.unanswered) == ("co2", "down", [])
 
     now = 20.0
-    link.emit(LeaseRenewed())  # from an older coordinator
     await asyncio.sleep(0.01)
     status.stop()
     assert [type(query) for query, _ in link.unanswered] == [GetCoordinatorStatus]

@@ -7,7 +7,7 @@ from edge.gateway.publish.budgets import Budgets
 from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
 from sluicemq.contracts.link.port import FENCED, Result
-from sluicemq.contracts.session_event import ExchangeReleased
+from sluicemq.contracts.session_event import ExchangesChanged
 from tests.edge.gateway.publish.harness import Setting
 
 
@@ -193,6 +193,6 @@ async def test_a_stalled_link_loses_nothing_within_the_budget(monkeypatch):
 @pytest.mark.parametrize(("result", "released"), [(Result(), [7]), (FENCED, [])])
 async def test_pubcomp_waits_until_the_release_is_logged(setting, result, released):
     setting.pipeline.release(setting.connection, 7)
-    assert (setting.events, setting.connection.released) == ([ExchangeReleased("handle", 7)], [])
+    assert (setting.events, setting.connection.released) == ([ExchangesChanged("handle", released=(7,))], [])
     setting.logged[0](result)
     assert setting.connection.released == released

@@ -8,11 +8,10 @@ import pytest
 from bench.relay import KafkaRelay
 from edge.mqtt.reason_codes import ReasonCode
 from sluicemq.contracts.link.port import Log
-from sluicemq.contracts.link.publishing import GetPublishEnds, RecoverExchanges, SendProbe
+from sluicemq.contracts.link.publishing import GetPublishEnds, SendProbe
 from sluicemq.contracts.probe_record import encode_headers
-from sluicemq.contracts.session_event import InboundExchange
-from tests.coordinator.publishing.test_batch_publisher import begun_exchanges, records
-from tests.live.peers import V3_1_1, Peer, eventually
+from tests.coordinator.publishing.test_batch_publisher import records
+from tests.live.peers import Peer, eventually
 
 pytestmark = pytest.mark.integration
 
@@ -68,17 +67,3 @@ async def test_publishes_during_a_stall_arrive_in_order(cluster, relay, start):
     ]
     assert sorted(probe.partition() for probe in probes) == [0, 1, 2]
     peer.client.drop()
-
-
-async def test_recovery_ignores_earlier_uses_of_a_packet_id(cluster, start):
-    _, combined = await start("gw1")
-    edge, remote = await start("edge1", role="edge")
-    for address in (remote, combined):
-        peer = await Peer.connect(address, V3_1_1, client_id="c", clean_start=False)
-        await peer.publish("t", "x", 2)
-        peer.client.drop()
-    (first, second), (_, later) = begun_exchanges(cluster), published(cluster)
-    assert first.packet_id == second.packet_id
-    for floor, count in ((later.offset(), 1), (later.offset() + 1, 0)):
-        exchange = InboundExchange(second.packet_id, "begun", second.source_partition, floor)
-        assert len((await ask(edge, RecoverExchanges("c", (exchange,)))).exchanges) == count

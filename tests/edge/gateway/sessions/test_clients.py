@@ -368,7 +368,7 @@ async def test_the_owner_is_told_whether_to_publish_the_will(is_remote, delay, i
         connection.data_received(write_packet(Disconnect(), V5))
     connection.connection_lost(None)
     [ended] = harness.said
-    assert (ended.is_will_left, ended.will_delay, ended.expiry) == (not is_graceful, 0, 60)
+    assert (ended.is_will_left, ended.expiry) == (not is_graceful, 60)
     assert len(harness.registry) == 0
 
 

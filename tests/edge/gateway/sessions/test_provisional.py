@@ -12,7 +12,7 @@ from edge.mqtt.properties import Properties
 from edge.mqtt.states import State
 from edge.mqtt.writing import write_packet
 from sluicemq.contracts.link.port import FENCED, InboundMessage, Result
-from sluicemq.contracts.session_event import DisconnectWanted, InboundExchange, Rejected
+from sluicemq.contracts.session_event import DisconnectWanted, Rejected
 from tests.edge.gateway.access.harness import until
 from tests.edge.gateway.sessions.test_clients import V5, Harness, persistent
 
@@ -131,8 +131,8 @@ async def test_a_new_session_that_has_lost_its_subscribe_begins_again(site):
 async def test_a_session_that_the_edge_did_not_know_is_kept_without_its_exchanges(site):
     await site.accept(**PERSISTENT)
     site.clients.go_online()
-    site.grant(session_present=True, inbound=(InboundExchange(7, "confirmed", 0, 0),))
-    assert site.words() == ["ConnectRequested", "ExchangeReleased", "ConnectionEnded"]
+    site.grant(session_present=True, inbound=(7,))
+    assert site.words() == ["ConnectRequested", "ExchangesChanged", "ConnectionEnded"]
     assert site.said[-1].expiry == 60
 
 
@@ -143,8 +143,8 @@ async def test_a_clean_start_offline_releases_the_old_sessions_exchanges(site, i
     send(await site.accept(clean_start=True, properties=persistent(60)), Disconnect())
     connection = site.connect(**PERSISTENT) if is_online else await site.accept(**PERSISTENT)
     site.clients.go_online()
-    site.grant(session_present=True, moved=moved, inbound=(InboundExchange(7, "confirmed", 0, 0),))
-    assert site.words()[1:] == ([] if moved else ["ExchangeReleased", "ConnectionEnded"])
+    site.grant(session_present=True, moved=moved, inbound=(7,))
+    assert site.words()[1:] == ([] if moved else ["ExchangesChanged", "ConnectionEnded"])
     assert connection.core.state is (State.CONNECTED if moved else State.CLOSED)
 
 
