@@ -41,7 +41,7 @@ class SettingsCheck:
             Agreement(self._context.settings_log),
         )  # the context has just read it
         has_database = config.database is not None
-        if (url := config.persistence_store) is None:
+        if not (url := config.store):
             self.store_id = agreement.join(config.node, client_types, None, has_database=has_database)
             return
         with closing(open_store(url, prefix=config.topic_prefix)) as opened:

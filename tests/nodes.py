@@ -72,7 +72,7 @@ async def running_nodes(cluster: Cluster, folder: Path) -> AsyncIterator[Startin
             "node": node,
             "kafka": cluster.kafka,
             "topic_prefix": cluster.topics.prefix,
-            "persistence_store": store,
+            "store": store,
         } | fields
         if role == "coordinator":
             started_node = Coordinator(CoordinatorConfig(**settings), on_fatal)

@@ -69,7 +69,7 @@ def _environment(store: str | None, settings: Mapping[str, str] | None) -> dict[
         **(settings or {}),
     }
     if store is not None:  # not on the command line, which everybody on the machine can read
-        environment["SLUICEMQ_PERSISTENCE_STORE"] = store
+        environment["SLUICEMQ_STORE"] = store
     return environment
 
 

@@ -66,7 +66,6 @@ class Sinks:
         """The store URLs by environment variable."""
         return {
             "SLUICEMQ_STORE": self.store,
-            "SLUICEMQ_PERSISTENCE_STORE": self.store,  # an inherited one would conflict
             "SLUICEMQ_MESSAGE_STORE": self.message_store,
             "SLUICEMQ_STATISTICS_STORE": self.statistics,
         }

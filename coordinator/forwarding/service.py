@@ -47,7 +47,7 @@ class ForwardingService:
         self._store: Store | None = None
         self._forwarder: Forwarder | None = None
         self._role: ForwarderRole | None = None
-        if (url := context.config.persistence_store) is not None:
+        if url := context.config.store:
             self._store = self._open_store(url, topics.prefix)
             self._forwarder = Forwarder(context, self._store, Outlets(topics, services, self._writer), groups)
             self._role = ForwarderRole(context, self._store, self._forwarder)

@@ -117,7 +117,7 @@ class MonitoringService:
 
     def _store_checks(self) -> dict[str, Check]:
         context = self._context
-        if (url := context.config.persistence_store) is None:
+        if not (url := context.config.store):
             return {}
         return {
             "store": CachedCheck(

@@ -57,7 +57,7 @@ x-gateway: &gateway
 x-gateway-settings: &gateway-settings
   <<: *cluster-settings
   TB_KAFKA_SERVERS: ${KAFKA_SERVERS:-kafka:9092}
-  SLUICEMQ_PERSISTENCE_STORE: redis://:${VALKEY_PASSWORD:?in .env}@valkey:6379/0
+  SLUICEMQ_STORE: redis://:${VALKEY_PASSWORD:?in .env}@valkey:6379/0
   SLUICEMQ_DATABASE: postgresql://sluicemq:${POSTGRES_PASSWORD:?in .env}@postgres:5432/sluicemq
   SLUICEMQ_AUTH_PROVIDERS: ${SLUICEMQ_AUTH_PROVIDERS:-}
   LISTENER_WS_ENABLED: "true"
@@ -182,7 +182,7 @@ services:
       <<: *cluster-settings
       TB_SERVICE_ID: coordinator1
       TB_KAFKA_SERVERS: ${KAFKA_SERVERS:-kafka:9092}
-      SLUICEMQ_PERSISTENCE_STORE: redis://:${VALKEY_PASSWORD:?in .env}@valkey:6379/0
+      SLUICEMQ_STORE: redis://:${VALKEY_PASSWORD:?in .env}@valkey:6379/0
 
   # One router is active and the other is its standby. Their position is in Kafka.
   router:

@@ -46,7 +46,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            - name: SLUICEMQ_PERSISTENCE_STORE
+            - name: SLUICEMQ_STORE
               valueFrom:
                 secretKeyRef:
                   name: sluicemq

@@ -48,7 +48,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            - name: SLUICEMQ_PERSISTENCE_STORE
+            - name: SLUICEMQ_STORE
               valueFrom:
                 secretKeyRef:
                   name: sluicemq

@@ -36,8 +36,6 @@ class Env:
     """For text that is a list: the file may have an array, which is joined with this."""
     clearable: bool = False
     """Whether an empty variable overrides the file, so that `sluicemq up` can withhold the value from a child."""
-    alias: str = ""
-    """Another variable with the same meaning."""
 
 
 @dataclass(frozen=True)
@@ -50,7 +48,6 @@ class Setting:
     separator: str
     clearable: bool
     field: FieldInfo
-    alias: str = ""
 
     @property
     def is_secret(self) -> bool:
@@ -58,14 +55,10 @@ class Setting:
         return SecretStr in (self.field.annotation, *get_args(self.field.annotation))
 
     def lookup(self, variables: Mapping[str, str]) -> tuple[Any, Source]:
-        """The unvalidated value and its source, given `upper_case_environment()`.
-
-        Raises:
-            ConfigurationError: The variable and its alias have different values.
-        """
+        """The unvalidated value and its source, given `upper_case_environment()`."""
         table, _, name = self.key.rpartition(".")
         in_file = file_table(table).get(name)
-        in_environment = variables.get(self._variable_in(variables))
+        in_environment = variables.get(self.variable)
         # Compose turns an undefined ${NAME} into an empty variable, which must not switch off what the file enables.
         keeps_file = in_file is not None and not self.clearable
         if in_environment is not None and (in_environment.strip() or not keeps_file):
@@ -79,17 +72,8 @@ class Setting:
 
     def written_as(self) -> str:
         """The name for error messages: the file's key if it is set there, otherwise the variable."""
-        variables = upper_case_environment()
-        in_file = self.lookup(variables)[1] is Source.FILE
-        return f"{self.key} in {file_path()}" if in_file else self._variable_in(variables)
-
-    def _variable_in(self, variables: Mapping[str, str]) -> str:
-        own, other = (variables.get(name, "").strip() for name in (self.variable, self.alias))
-        if own and other and own != other:
-            raise ConfigurationError(
-                f"{self.variable} and {self.alias} are one setting, but have different values: remove one of them."
-            )
-        return self.alias if other and not own else self.variable
+        in_file = self.lookup(upper_case_environment())[1] is Source.FILE
+        return f"{self.key} in {file_path()}" if in_file else self.variable
 
 
 def upper_case_environment() -> dict[str, str]:
@@ -134,7 +118,6 @@ class Section(BaseSettings):
             separator=env.separator,
             clearable=env.clearable,
             field=field,
-            alias=env.alias,
         )
 
     @classmethod

@@ -126,10 +126,8 @@ def _check_key(key: str, flags: Mapping[str, Collection[str]]) -> UnknownName | 
 def _judge(
     name: str, place: str, written: list[str], candidates: list[_Candidate], is_own: bool
 ) -> UnknownName:
-    def closest(among: Iterable[_Candidate]) -> _Candidate:
-        return max(
-            among, key=lambda variable: (variable.similarity(written), _similarity(name, variable.name))
-        )
+    def closest(among: Iterable[_Candidate], to: list[str] = written) -> _Candidate:
+        return max(among, key=lambda variable: (variable.similarity(to), _similarity(name, variable.name)))
 
     best = closest(candidates)
     if best.similarity(written) >= _NEAR and best.security:
@@ -141,7 +139,12 @@ def _judge(
             variable for variable in candidates if variable.security and subject in _words(variable.name)
         )
         return UnknownName(name, place, closest(related).name, is_fatal=True)
-    return UnknownName(name, place, best.name if best.similarity(written) >= _NEAR else None)
+    if best.similarity(written) >= _NEAR:
+        return UnknownName(name, place, best.name)
+    # A setting's name with a word before it, such as SLUICEMQ_SESSION_STORE.
+    shortened = ["_".join(_words(written[0])[1:])]
+    meant = closest(candidates, shortened)
+    return UnknownName(name, place, meant.name if meant.similarity(shortened) == 1 else None)
 
 
 @cache

@@ -154,7 +154,7 @@ class Cluster:
             **self.layout.node_settings.get(name, {}),
         }
         if name not in self.edges:
-            values["persistence_store"] = store.URL
+            values["store"] = store.URL
         if name in self.coordinators:
             config = CoordinatorConfig.of(values.items())
         else:

@@ -44,10 +44,6 @@ class CoordinatorSection(Section):
     """Seconds between router probes while routes are pending; ten times as long otherwise."""
     skip_lost_offsets: bool = False
     """Pad `tbmq.msg.all` at start-up if its offsets went back, instead of exiting."""
-    persistence_store: Annotated[str | None, Env(key="store", alias="SLUICEMQ_STORE"), Field(repr=False)] = (
-        None
-    )
-    """Another name for `SLUICEMQ_STORE`. Without a session store, sessions end with their connection."""
     application_topic_properties: Annotated[
         str, Env("TB_KAFKA_APP_PERSISTED_MSG_TOPIC_PROPERTIES", separator=";")
     ] = ""

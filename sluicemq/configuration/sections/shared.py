@@ -34,10 +34,8 @@ class SharedSection(Section):
     """How many devices to size for: sets the router's heap, and a new cluster's session and persisted partitions."""
     database: Annotated[SecretStr | None, Env(security=True)] = None
     """URL of the identity database: `sqlite:///file`, `postgresql://user:password@host/database` or `mysql://…`."""
-    store: Annotated[
-        str | None, Env(clearable=True, alias="SLUICEMQ_PERSISTENCE_STORE"), Field(repr=False)
-    ] = None
-    """URL of the session store, for all components. `SLUICEMQ_PERSISTENCE_STORE` means the same."""
+    store: Annotated[str | None, Env(clearable=True), Field(repr=False)] = None
+    """URL of the session store, for all components. Without one, sessions end with their connection."""
     message_store: Annotated[str | None, Env(clearable=True), Field(repr=False)] = None
     """URL of the message store (SQLite, PostgreSQL, MySQL or MariaDB)."""
     statistics_store: Annotated[str | None, Env(clearable=True), Field(repr=False)] = None

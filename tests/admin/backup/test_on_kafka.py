@@ -65,11 +65,9 @@ class Copying:
 
     async def start_target(self):
         store = f"sqlite:///{self._tmp_path}/copy-store.db"
-        return (
-            await self.start(
-                "new", topic_prefix=self.target.topics.prefix, persistence_store=store, **APPLICATIONS
-            )
-        )[1]
+        return (await self.start("new", topic_prefix=self.target.topics.prefix, store=store, **APPLICATIONS))[
+            1
+        ]
 
 
 @pytest.fixture

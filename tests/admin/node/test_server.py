@@ -77,7 +77,7 @@ async def test_a_stalled_dispatcher_shows_in_the_probe_and_the_state_record(clus
     monkeypatch.setattr(Dispatcher, "load", load)
     monkeypatch.setattr(stalls, "STALLED_SECONDS", 0.0)
     monkeypatch.setattr(status_reporter, "_LASTING_MS", 0)
-    gateway, _ = await start("gw1", state_interval=0.2, persistence_store=None)
+    gateway, _ = await start("gw1", state_interval=0.2, store=None)
     observed = Observed("gw1", "combined", None)
     observed.watch(gateway.edge.indicators)
     topic = cluster.topics.states

@@ -43,9 +43,9 @@ async def test_queued_messages_survive_misconfigured_nodes(cluster, start, tmp_p
     with pytest.raises(
         SettingsConflictError, match=r"SLUICEMQ_STORE is unset, but the cluster has .*store\.db"
     ):
-        await start("gw2", persistence_store=None)
+        await start("gw2", store=None)
     with pytest.raises(SettingsConflictError, match=r"other\.db"):
-        await start("gw2", role="coordinator", persistence_store=f"sqlite:///{tmp_path}/other.db")
+        await start("gw2", role="coordinator", store=f"sqlite:///{tmp_path}/other.db")
     with pytest.raises(
         GatewayError, match=r"SLUICEMQ_APPLICATION_CLIENTS is '\.\*', but the cluster has it unset"
     ):
@@ -58,7 +58,7 @@ async def test_queued_messages_survive_misconfigured_nodes(cluster, start, tmp_p
 
     await asyncio.to_thread(forget_settings, cluster)
     with pytest.raises(SettingsConflictError, match="persistent session of the DEVICE 'sensor'"):
-        await start("gw2", persistence_store=None)
+        await start("gw2", store=None)
 
     _, edge = await start("edge3", role="edge", denied_filters="#")
     async with session(edge, "sensor") as client:

@@ -61,7 +61,7 @@ async def test_a_store_that_is_ahead_of_the_log_is_rejected(start, tmp_path):
     with closing(open_store(url)) as store:
         store.write(0, PartitionBatch(None, Position(3, Repeats().to_json()), {}))
     with pytest.raises(OffsetsRewoundError, match="empty the store"):
-        await start("gw1", persistence_store=url)
+        await start("gw1", store=url)
 
 
 @pytest.fixture

@@ -58,7 +58,7 @@ def test_flag_then_environment_then_file(sluicemq, gateways, toml, monkeypatch):
     sluicemq(*command)
     sluicemq(*command, "--listen", "127.0.0.1:3")
     assert [gateway.port for gateway in gateways] == [1, 2, 3]
-    assert gateways[0].persistence_store == "redis://:hush@cache"
+    assert gateways[0].store == "redis://:hush@cache"
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])

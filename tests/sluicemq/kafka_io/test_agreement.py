@@ -261,7 +261,7 @@ def test_the_command_changes_a_setting(cluster, sluicemq, monkeypatch):
         assert cause in sluicemq.fails(f"cluster set {line}", status=2)
     assert "Nothing was changed" in sluicemq.fails("cluster set store", cluster.url("no/such"), status=1)
     monkeypatch.setenv(STORE, cluster.url("b"))
-    assert "a.db" in sluicemq.works("cluster set SLUICEMQ_PERSISTENCE_STORE").out
+    assert "a.db" in sluicemq.works("cluster set SLUICEMQ_STORE").out
     sluicemq.works("cluster set gateway.application_clients app.*")
     store_id = cluster.join("b", {APPLICATION_CLIENTS: "app.*"})
     with pytest.raises(SettingsConflictError):
