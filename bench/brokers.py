@@ -5,10 +5,9 @@ import os
 import shutil
 import socket
 import subprocess
-import sys
 import time
-from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -17,9 +16,10 @@ from admin.stack.jars import jars_of
 from admin.stack.java import find_java
 from admin.stack.ports import LOOPBACK, free_ports
 from bench.load.process import ROOT
-from bench.packages import AMQTT, installed
 
 OURS, MOSQUITTO, NATS, HIVEMQ = "SluiceMQ", "mosquitto", "nats", "HiveMQ CE"
+BASELINE = "baseline"
+"""SluiceMQ of another commit."""
 _SECONDS_TO_START = 20.0
 _JVM_SECONDS = 120.0
 """For HiveMQ to start with a fleet's sessions."""
@@ -133,25 +133,9 @@ def hivemq(folder: Path, port: int = 0) -> Iterator[Broker]:
         yield broker
 
 
-@contextmanager
-def amqtt(folder: Path) -> Iterator[Broker]:
-    """Run amqtt, the Python broker, downloading it if needed."""
-    (port,) = free_ports(1)
-    command = ["env", f"PYTHONPATH={installed(AMQTT)}", sys.executable, "-m", "bench.amqtt_broker", str(port)]
-    with _running("amqtt", command, port, folder) as broker:
-        yield broker
-
-
-PEERS: dict[str, Callable[[Path], AbstractContextManager[Broker | None]]] = {
-    MOSQUITTO: mosquitto,
-    "amqtt": amqtt,
-}
-"""The brokers that most benches compare with."""
-
-
 def is_installed(peer: str) -> bool:
-    """Whether one of `PEERS` is installed, or installs itself."""
-    return peer == "amqtt" or _program(peer) is not None
+    """Whether a peer's program is installed."""
+    return _program(peer) is not None
 
 
 def _program(name: str) -> str | None:

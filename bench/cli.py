@@ -2,7 +2,9 @@
 
 import shutil
 import sys
+import tempfile
 import time
+from contextlib import closing
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -10,14 +12,15 @@ import typer
 from rich.console import Console
 
 from admin.errors import AdminError
-from bench.benches import ALIASES, BENCHES, ON_DELIVERY_STACK, ONLY_BY_NAME
+from bench.benches import BENCHES, ON_DELIVERY_STACK, ONLY_BY_NAME
 from bench.benches.routes import MILLIONS
-from bench.environment import open_environment
+from bench.environment import Environment
 from bench.figures import Result
-from bench.fleet.options import COMPARISONS, PHASES, VARIANTS, FleetOptions, chosen, paces_in
+from bench.fleet.options import COMPARISONS, PHASES, VARIANTS, FleetOptions, chosen
 from bench.load.process import LoadError
 from bench.report.files import machine, write_files, write_tables
 from bench.report.tables import terminal_table
+from bench.up import python_of
 
 app = typer.Typer(add_completion=False)
 _FLEET = FleetOptions()
@@ -35,8 +38,6 @@ def bench(
     ] = None,
     seconds: Annotated[float, typer.Option(min=1, help="Duration of each throughput measurement.")] = 4.0,
     rounds: Annotated[int, typer.Option(min=1, help="Repetitions; the median is reported.")] = 3,
-    rollovers: Annotated[int, typer.Option(min=1, help="Rollovers that the latency bench waits for.")] = 10,
-    messages: Annotated[int, typer.Option(min=1_000, help="Messages in the replay bench.")] = 5_000_000,
     millions: Annotated[
         list[int] | None,
         typer.Option(help="Millions of routes in the routes bench: 1 or 10 (needs 17 GiB); may be repeated."),
@@ -50,35 +51,39 @@ def bench(
     ] = "all",
     fleet_peer: Annotated[bool, _fleet_option("Run each variant on Mosquitto too.")] = _FLEET.has_peer,
     fleet_limit: Annotated[float, _fleet_option("Seconds that a phase may take.", min=1)] = _FLEET.limit,
-    fleet_paces: Annotated[str, _fleet_option("Devices a second in the comparison `pace`.")] = ",".join(
-        map(str, _FLEET.paces)
-    ),
-    fleet_release: Annotated[str, _fleet_option("Commit in the comparison `release`.")] = _FLEET.release,
-    fleet_release_pace: Annotated[
-        int, _fleet_option("Devices a second in that comparison.", min=1)
-    ] = _FLEET.release_pace,
+    fleet_pace: Annotated[
+        int, _fleet_option("Devices a second in the comparison `paced`.", min=1)
+    ] = _FLEET.pace,
     fleet_stored: Annotated[
         list[int] | None, _fleet_option("For `fleet-growth`: stored devices. Repeatable.", min=1)
     ] = None,
     hivemq: Annotated[
         bool, typer.Option("--hivemq", help="Download HiveMQ CE, and add it to `delivered` and `fleet`.")
     ] = False,
+    baseline: Annotated[
+        Path | None,
+        typer.Option(
+            help="Add a checkout of another commit to `delivered-everyday` and `fleet`.", resolve_path=True
+        ),
+    ] = None,
     quick: Annotated[bool, typer.Option("--quick", help="Smoke test at a tenth of the size.")] = False,
     out: Annotated[Path, typer.Option(help="Folder for JSON, Markdown and plots.")] = Path("bench/results"),
     list_names: Annotated[bool, typer.Option("--list", help="List the benches and exit.")] = False,
 ) -> None:
-    """Benchmark SluiceMQ alongside its peers. A full run takes one to three hours on two cores."""
+    """Benchmark SluiceMQ alongside its peers."""
     # Without a terminal, rich assumes 80 columns and would wrap every cell.
     console = Console(width=None if sys.stdout.isatty() else 140)
     if list_names:
         for name, measure in BENCHES.items():
             console.print(f"{name:22} {(measure.__doc__ or '').splitlines()[0]}", highlight=False)
         return
-    only = [ALIASES.get(name, name) for names in only or () for name in names.split(",")]
+    only = [name for names in only or () for name in names.split(",")]
     if unknown := [name for name in only if name not in BENCHES]:
         raise typer.BadParameter(f"unknown bench {unknown[0]}: choose from {', '.join(BENCHES)}")
     if unknown_sizes := [size for size in millions or () if size not in MILLIONS]:
         raise typer.BadParameter(f"there is no table of {unknown_sizes[0]} million routes: choose 1 or 10")
+    if baseline and not python_of(baseline).exists():
+        raise typer.BadParameter(f"there is no {python_of(baseline)}: run `make venv` in {baseline}")
     try:
         fleet = FleetOptions(
             devices=fleet_devices,
@@ -87,51 +92,65 @@ def bench(
             comparisons=chosen(fleet_comparisons, COMPARISONS),
             has_peer=fleet_peer,
             limit=fleet_limit,
-            paces=paces_in(fleet_paces),
-            release=fleet_release,
-            release_pace=fleet_release_pace,
+            pace=fleet_pace,
             stored=tuple(fleet_stored or _FLEET.stored),
         )
     except ValueError as error:
         raise typer.BadParameter(str(error)) from None
     console.print(machine(), highlight=False)
-    results: list[Result] = []
-    failed = []
     scale = 1.0
     if quick:
-        scale, rounds, rollovers = 0.1, 1, 2
+        scale, rounds = 0.1, 1
         console.print("[yellow]Quick run: the figures are not representative.[/yellow]")
-    with open_environment(
-        console, seconds, rounds, rollovers, scale, messages, millions or (1,), soak_minutes, out
-    ) as environment:
-        environment.fleet = fleet
-        environment.has_hivemq = hivemq
-        for name, measure in BENCHES.items():
-            if (name not in only) if only else (name in ONLY_BY_NAME):
-                continue
-            if name not in ON_DELIVERY_STACK:
-                environment.stop_delivery_stack()
-            console.rule(name, align="left")
-            began_at = time.monotonic()
-            try:
-                result = measure(environment)
-            except (AdminError, LoadError, OSError, RuntimeError) as error:
-                # Keep the other benchmarks' results.
-                kept = out / "failed" / name
-                cause = str(error).replace(str(environment.folder), str(kept))
-                console.print(f"[red]{name} failed:[/red] {cause}", highlight=False)
-                failed.append(name)
-                environment.stop_stack()
-                _copy_logs(environment.folder, kept)
-                continue
-            result.seconds = time.monotonic() - began_at
-            results.append(result)
-            console.print(terminal_table(result))
-            write_tables(results, out)  # an interrupted run keeps what it has measured
-    for file in write_files(results, out):
-        console.print(f"wrote {file}", highlight=False)
+    wanted = only or [name for name in BENCHES if name not in ONLY_BY_NAME]
+    with tempfile.TemporaryDirectory(prefix="sluicemq-bench-", ignore_cleanup_errors=True) as folder:
+        environment = Environment(
+            console,
+            Path(folder),
+            out,
+            seconds=seconds,
+            rounds=rounds,
+            scale=scale,
+            millions=millions or (1,),
+            soak_minutes=soak_minutes,
+            fleet=fleet,
+            has_hivemq=hivemq,
+            baseline=baseline,
+        )
+        with closing(environment):
+            failed = _run_benches(environment, [name for name in BENCHES if name in wanted])
     if failed:
         raise typer.Exit(1)
+
+
+def _run_benches(environment: Environment, names: list[str]) -> list[str]:
+    """Show and write each result. Returns the benches that have failed."""
+    console, out = environment.console, environment.out
+    results: list[Result] = []
+    failed = []
+    for name in names:
+        if name not in ON_DELIVERY_STACK:
+            environment.close()  # the others need an idle machine
+        console.rule(name, align="left")
+        began_at = time.monotonic()
+        try:
+            result = BENCHES[name](environment)
+        except (AdminError, LoadError, OSError, RuntimeError) as error:
+            # Keep the other benchmarks' results.
+            kept = out / "failed" / name
+            cause = str(error).replace(str(environment.folder), str(kept))
+            console.print(f"[red]{name} failed:[/red] {cause}", highlight=False)
+            failed.append(name)
+            environment.close()
+            _copy_logs(environment.folder, kept)
+            continue
+        result.seconds = time.monotonic() - began_at
+        results.append(result)
+        console.print(terminal_table(result))
+        write_tables(results, out)  # an interrupted run keeps what it has measured
+    for file in write_files(results, out):
+        console.print(f"wrote {file}", highlight=False)
+    return failed
 
 
 def _copy_logs(folder: Path, target: Path) -> None:

@@ -4,8 +4,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from bench.statistics import Sample
-
 
 @dataclass(frozen=True)
 class Target:
@@ -65,44 +63,11 @@ class Figure:
 
 
 @dataclass(frozen=True)
-class Bars:
-    """A plot with one bar per broker."""
-
-    title: str
-    unit: str
-    values: Mapping[str, float]
-    target: float | None = None
-
-
-@dataclass(frozen=True)
-class Percentiles:
-    """A plot of latency by percentile, with one curve per broker."""
-
-    title: str
-    curves: Mapping[str, Sequence[float]]
-    """Latencies in seconds, in any order."""
-    targets: Mapping[float, float] = field(default_factory=dict)
-    """Percentile → its target in seconds."""
-
-
-@dataclass(frozen=True)
-class Timeline:
-    """A plot: latency over time, with the rollovers marked."""
-
-    title: str
-    samples: Sequence[Sample]
-    commits: Sequence[float]
-
-
-@dataclass(frozen=True)
 class Rounds:
     """A plot of figures with one unit: a bar for each broker's median, and a dot for each of its rounds."""
 
     title: str
     figures: Sequence[Figure]
-
-
-Plot = Bars | Percentiles | Rounds | Timeline
 
 
 @dataclass
@@ -112,7 +77,7 @@ class Result:
     bench: str
     title: str
     figures: list[Figure] = field(default_factory=list)
-    plots: list[Plot] = field(default_factory=list)
+    plots: list[Rounds] = field(default_factory=list)
     details: dict[str, Any] = field(default_factory=dict)
     """Supporting data for the JSON report."""
     seconds: float = 0.0

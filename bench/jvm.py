@@ -15,7 +15,6 @@ from admin.stack.java import find_java
 
 _GENERATION = re.compile(r"^ *(?:def new|tenured) generation .*? used (\d+)K", re.M)
 """The output format of the serial collector, which the router uses."""
-_CLASS = re.compile(r"^ *\d+: +\d+ +(\d+) +(\S+)", re.M)
 _SECONDS_TO_ANSWER = 120.0
 """A heap of gigabytes takes seconds to collect."""
 _COUNTED_TWICE = ("FetchConsumer", "FetchFollower", "AddPartitionsToTxnVerification")
@@ -70,12 +69,6 @@ def used_areas(said: str) -> dict[str, float]:
     return {area: 1024 * float(kib) for area, kib in found.items() if kib != "-"}
 
 
-def largest_classes(pid: int, count: int = 6) -> dict[str, int]:
-    """The shallow heap bytes of the `count` largest classes."""
-    found = _CLASS.findall(_jcmd(pid, "GC.class_histogram") or "")
-    return {name: int(size) for size, name in found[:count]}
-
-
 def _jcmd(pid: int, command: str) -> str | None:
     program = shutil.which("jcmd")
     if program is None:
@@ -98,7 +91,7 @@ class SizeWatch(threading.Thread):
         """Watch a process.
 
         Args:
-            look: `resident_bytes` or `live_heap_bytes`; a result of None is skipped.
+            look: Reads the size; a result of None is skipped.
             pid: The process.
             seconds_between: The sampling interval.
         """

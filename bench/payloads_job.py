@@ -15,7 +15,7 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 import sluicemq.spark as mqtt
-from bench.replay_job import timed
+from bench.source_job import timed
 from sluicemq.contracts.kafka_topics import KafkaTopics
 
 PEER, SPARKPLUG = "from_json", "Sparkplug B"

@@ -1,22 +1,31 @@
 """A Spark job that reads one backlog with `sluicemq.spark.read` and with Spark's plain Kafka source, in turn.
 
-Run by spark-submit (bench.benches.source); arguments: bootstrap, a folder, the file for the result, the Kafka topic
-prefix and the number of rounds.
+Run by spark-submit (bench.benches.source); arguments: bootstrap, the file for the result, the number of rounds,
+and the Kafka topic prefix.
 """
 
 import json
 import sys
+import time
 from pathlib import Path
 
+from pyspark.sql import DataFrame
+
 import sluicemq.spark as mqtt
-from bench.replay_job import timed
 from sluicemq.contracts.kafka_topics import KafkaTopics
 
 PLAIN, PLAIN_WITH_HEADERS = "plain Kafka read", "plain Kafka read with headers"
 BASIC, LEVELS, ALL = "topic, payload and time", "a + filter with a named level", "all columns"
 
 
-def main(bootstrap: str, _folder: str, output: str, prefix: str, rounds: str) -> None:
+def timed(frame: DataFrame) -> float:
+    """Seconds to compute all columns of all rows."""
+    began_at = time.monotonic()
+    frame.write.format("noop").mode("overwrite").save()
+    return time.monotonic() - began_at
+
+
+def main(bootstrap: str, output: str, rounds: str, prefix: str) -> None:
     """Time each read; the first round is a warm-up."""
     spark = mqtt.session("sluicemq-bench")
     spark.sparkContext.setLogLevel("ERROR")

@@ -1,40 +1,36 @@
-"""Stacks to measure on: the embedded one as users get it, one with a large subscription table, and a sink alone."""
+"""The embedded stack with a subscription table, behind a relay or with more nodes, and its Kafka alone."""
 
-import signal
-import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 
 from admin.kafka_topics import topic_administration
-from admin.stack import gateway, kafka, sink, valkey
-from admin.stack.data_folder import DataFolder, locked_data_folder
+from admin.stack import gateway, kafka
+from admin.stack.data_folder import locked_data_folder
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.gateway import MqttAddress, gateway_part
 from admin.stack.kafka import KafkaBroker, running_kafka
 from admin.stack.ports import LOOPBACK, free_ports
-from admin.stack.router import router_part
-from admin.stack.sink import Sinks, sink_part
 from admin.stack.supervisor import Part, Supervisor
-from admin.stack.valkey import ValkeyServer
 from bench.relay import KafkaRelay
 from bench.routes import NODE, create_node, mixed_filters, write_routes
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.kafka_io import KafkaConnection
-from sluicemq.kafka_io.topics import partition_count
 
 PARTITIONS = 4
 """Partitions of `tbmq.msg.all`, as in the embedded stack."""
+SMALL_TABLE = 1_000
+"""Routes."""
 
 
 @contextmanager
-def stack_with_routes(folder: Path, routes: int, batch_seconds: int) -> Iterator[Stack]:
-    """The embedded stack with two gateways and `routes` synthetic routes."""
+def stack_with_routes(folder: Path, batch_seconds: int) -> Iterator[Stack]:
+    """The embedded stack with two gateways and `SMALL_TABLE` synthetic routes."""
     with embedded_stack(StackOptions(folder, batch_seconds=batch_seconds, partitions=PARTITIONS)) as stack:
         topics = KafkaTopics()
         create_node(stack.kafka, topics)
-        write_routes(stack.kafka, topics, ((filter, NODE) for filter in mixed_filters(routes)))
+        write_routes(stack.kafka, topics, ((filter, NODE) for filter in mixed_filters(SMALL_TABLE)))
         yield stack
 
 
@@ -71,75 +67,9 @@ def extra_gateways(
         yield {address: supervisor.pid(address.node) for address in addresses}
 
 
-@dataclass(frozen=True)
-class SinkStack:
-    """Kafka, a store, and the sink between them; no router, no gateways."""
-
-    kafka: str
-    store: str
-    store_folder: Path
-    partitions: int
-    """The partitions of `tbmq.msg.persisted`."""
-    supervisor: Supervisor
-
-    @property
-    def sink_pid(self) -> int:
-        """The sink's JVM; its Python is a descendant."""
-        return self.supervisor.pid("sink")
-
-    def pause(self) -> None:
-        """Suspend the sink."""
-        self.supervisor.signal("sink", signal.SIGSTOP)
-
-    def resume_and_time(self, wait: Callable[[], None]) -> float:
-        """Resume the sink; returns the seconds until `wait` returns."""
-        began_at = time.monotonic()
-        self.supervisor.signal("sink", signal.SIGCONT)
-        wait()
-        return time.monotonic() - began_at
-
-
 @contextmanager
-def sink_stack(folder: Path) -> Iterator[SinkStack]:
-    """Run the embedded stack's sink on an empty log."""
-    with kafka_alone(folder) as alone:
-        server, supervisor = ValkeyServer(folder / "valkey", *free_ports(1)), alone.supervisor
-        supervisor.start(server.prepare())
-        supervisor.wait_for("valkey", valkey.STARTED, valkey.SECONDS_TO_START)
-        supervisor.start(sink_part(alone.data, alone.bootstrap, Sinks(server.url)))
-        supervisor.wait_for("sink", sink.STARTED, sink.SECONDS_TO_START)
-        partitions = partition_count(alone.bootstrap, KafkaTopics().persisted)
-        yield SinkStack(alone.bootstrap, server.url, server.data, partitions, supervisor)
-
-
-@dataclass(frozen=True)
-class KafkaAlone:
-    """A Kafka broker with the cluster's topics and no other component."""
-
-    bootstrap: str
-    data: DataFolder
-    supervisor: Supervisor
-
-    @contextmanager
-    def gateway(self, node: str, settings: Mapping[str, str]) -> Iterator[tuple[MqttAddress, int]]:
-        """A gateway for the time of the block: where it accepts clients, and its process id.
-
-        Args:
-            node: Its node id.
-            settings: By the names of environment variables that docs/configuration.md lists.
-        """
-        address = MqttAddress(node, LOOPBACK, *free_ports(1))
-        with topic_administration(self.bootstrap) as administration:
-            administration.create(KafkaTopics().of_node(node))
-        with Supervisor(self.data.logs, [self.data.lock]) as supervisor:
-            supervisor.start(gateway_part(address, self.bootstrap, settings=settings))
-            supervisor.wait_for(node, gateway.LISTENING, gateway.SECONDS_TO_START)
-            yield address, supervisor.pid(node)
-
-
-@contextmanager
-def kafka_alone(folder: Path) -> Iterator[KafkaAlone]:
-    """Kafka as the embedded stack has it, for gateways that are measured without a router."""
+def kafka_alone(folder: Path) -> Iterator[str]:
+    """Only the Kafka of the embedded stack in a folder, with the cluster's topics; yields its address."""
     kafka_port, controller_port = free_ports(2)
     broker = KafkaBroker(folder / "kafka", kafka_port, controller_port)
     with locked_data_folder(folder) as data, Supervisor(data.logs, [data.lock]) as supervisor:
@@ -147,20 +77,10 @@ def kafka_alone(folder: Path) -> Iterator[KafkaAlone]:
         supervisor.wait_for("kafka", kafka.STARTED, kafka.SECONDS_TO_START)
         with topic_administration(broker.bootstrap) as administration:
             administration.create(KafkaTopics().shared(publish_partitions=PARTITIONS))
-        yield KafkaAlone(broker.bootstrap, data, supervisor)
+        yield broker.bootstrap
 
 
 def with_memory(part: Part, memory: str) -> Part:
     """The router with a custom heap size, such as `2g`."""
     program, *options = part.command
     return replace(part, command=[program, "--driver-memory", memory, *options])
-
-
-def spark_command(
-    data: DataFolder, bootstrap: str, memory: str, script: Path, arguments: Sequence[str]
-) -> Part:
-    """Another Spark job with the router's very settings, so that the two can be compared."""
-    part = with_memory(router_part(data, bootstrap, PARTITIONS), memory)
-    words = list(part.command)
-    job = next(place for place, word in enumerate(words) if word.endswith("job.py"))
-    return replace(part, command=[*words[:job], str(script), *arguments])

@@ -35,12 +35,6 @@ def best_quarter(values: Sequence[float]) -> float:
     return sum(best) / len(best)
 
 
-def spread(values: Sequence[float]) -> str:
-    """The interquartile range, as text."""
-    low, high = percentile(values, 25), percentile(values, 75)
-    return f"half of {len(values)} turns between {low:.1f} and {high:.1f}"
-
-
 @dataclass(frozen=True)
 class Sample:
     """A message's send time and latency."""
@@ -82,12 +76,3 @@ def around(
             if touched:
                 found.append(Rollover(at, max(touched)))
     return found
-
-
-def inside(samples: Iterable[Sample], commits: Sequence[float], before: float, after: float) -> list[float]:
-    """Latencies of the messages that were sent inside a batch, that is, around no commit."""
-    return [
-        sample.latency
-        for sample in samples
-        if not any(at - before <= sample.sent_at <= at + after for at in commits)
-    ]

@@ -33,16 +33,22 @@ class Up:
         return _RESTART.findall(self.error_log.read_text())
 
 
+def python_of(checkout: Path) -> Path:
+    """The interpreter that runs this checkout, or that `make venv` has set up for another."""
+    return Path(sys.executable) if checkout == ROOT else checkout / ".venv/bin/python"
+
+
 @contextmanager
 def running_up(
     data: Path,
     *flags: str,
     variables: Mapping[str, str] | None = None,
     source: Path = ROOT,
+    python: Path = Path(sys.executable),
     wrapper: Sequence[str] = (),
 ) -> Iterator[Up]:
     """Run it from a source tree, on free ports, until the block ends; raises `RuntimeError` if it is never ready."""
-    command = [*wrapper, sys.executable, "-m", "admin", "up", "--port", "0", "--data", str(data), *flags]
+    command = [*wrapper, str(python), "-m", "admin", "up", "--port", "0", "--data", str(data), *flags]
     environment = {**os.environ, "PYTHONPATH": str(source), **(variables or {})}
     began_at = time.monotonic()
     error_log = data.with_suffix(".err")

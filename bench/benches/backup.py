@@ -29,7 +29,6 @@ def measure_backup(environment: Environment) -> Result:
     result = Result(
         "backup", f"{sessions:,} sessions, {sessions * _EACH:,} queued and {sessions:,} retained messages"
     )
-    environment.stop_stack()
     seconds: dict[tuple[str, int], float] = {}
     with running_kafka(environment.folder / "backup-kafka") as (broker, _):
         for size in (sessions // 10, sessions):

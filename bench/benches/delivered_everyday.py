@@ -1,9 +1,9 @@
-"""The loads of `delivered` beside an earlier release, with Kafka's requests, which hardly depend on the machine."""
+"""Light traffic, calls and idling, with Kafka's requests, which hardly depend on the machine."""
 
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Coroutine, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from itertools import product
 from pathlib import Path
@@ -14,17 +14,15 @@ import uvloop
 
 from bench.brokers import OURS, Broker
 from bench.environment import Environment
-from bench.figures import Figure, Result, Target, at_least, at_most
-from bench.fleet.brokers import export_commit
+from bench.figures import Figure, Result, at_most
 from bench.jvm import kafka_requests
-from bench.load.calls import calls, lone_connects
+from bench.load.calls import calls, lone_connects, lone_subscribes
 from bench.load.deliveries import DeliveriesLoad, Requests, measure
-from bench.load.process import ROOT, Measured
+from bench.load.process import Measured
 from bench.processes import name_of
 from bench.statistics import median
-from bench.up import running_up
+from bench.up import python_of, running_up
 
-_RELEASE, _COMMIT = "0.4.0", "61346aa5"
 _WARM_UP_SECONDS = 15.0  # for each load
 _WARM_UP: tuple[tuple[str, dict[str, int]], ...] = (
     ("clean", {}),
@@ -53,8 +51,6 @@ class _Stack:
 
 
 _Load = Callable[[_Stack, float], Coroutine[Any, Any, Measured]]
-_Goals = dict[str, Callable[[float], Target | None]]
-"""By the name of a value, its target given the release's."""
 
 
 def _deliveries(pattern: str, **shape: Any) -> _Load:
@@ -94,54 +90,53 @@ async def _connects(stack: _Stack, seconds: float) -> Measured:
     return await lone_connects(stack.broker.host, stack.broker.ports, seconds)
 
 
+async def _subscribes(stack: _Stack, seconds: float) -> Measured:
+    return await lone_subscribes(stack.broker.host, stack.broker.ports, seconds)
+
+
 async def _idle(stack: _Stack, seconds: float) -> Measured:
     before = stack.requests()
     await asyncio.sleep(seconds)
     return {"requests": dict(stack.requests() - before), "seconds": seconds, "missing": 0}
 
 
-def _cases() -> Iterator[tuple[str, _Load, _Goals]]:
-    def rate(times: float) -> _Goals:
-        return {"rate": lambda theirs: at_least(times * theirs)}
-
-    counted: _Goals = {"Kafka requests per message": lambda _: None}
-    light: _Goals = {"CPU": lambda theirs: at_most(0.65 * theirs), "p50": lambda theirs: at_most(theirs + 8)}
-    qos_2: _Goals = {"CPU": lambda theirs: at_most(0.7 * theirs), "p50": lambda theirs: at_most(0.6 * theirs)}
+def _cases() -> Iterator[tuple[str, _Load, Sequence[str]]]:
+    """Each load, with the names of the values that it reports."""
+    light = ("CPU", "p50", "Kafka requests per message")
     for pattern in ("clean", "persistent"):
-        yield f"{pattern}, saturated", _deliveries(pattern), rate(1)
+        yield f"{pattern}, saturated", _deliveries(pattern), ["rate"]
         for speed in (2_000, 200):
-            yield f"{pattern} at {speed:,}/s", _deliveries(pattern, rate=speed), light | counted
-    yield "QoS 2, saturated", _deliveries("persistent", qos=2), rate(1.5)
-    yield "QoS 2 at 200/s", _deliveries("persistent", qos=2, rate=200), qos_2 | counted
-    for qos, times in ((1, 1), (2, 1.5)):
-        yield f"one in flight, QoS {qos}", _one_in_flight(qos), rate(times) | counted
-    yield "a lone CONNECT", _connects, {"p50": at_most}
-    yield "idle", _idle, {"Kafka requests": lambda theirs: at_most(0.5 * theirs)}
+            yield f"{pattern} at {speed:,}/s", _deliveries(pattern, rate=speed), light
+    yield "shared at 200/s", _deliveries("shared", rate=200), light
+    yield "QoS 2, saturated", _deliveries("persistent", qos=2), ["rate"]
+    yield "QoS 2 at 200/s", _deliveries("persistent", qos=2, rate=200), light
+    for qos in (1, 2):
+        yield f"one in flight, QoS {qos}", _one_in_flight(qos), ["rate", "Kafka requests per message"]
+    yield "a lone CONNECT", _connects, ["p50"]
+    yield "idle", _idle, ["Kafka requests"]
+    # These come last, because changed subscriptions cause rollovers.
+    yield "a lone SUBSCRIBE", _subscribes, ["p50"]
+    for speed in (50, 200):
+        yield f"{speed} calls/s", _calls(speed), ["p50"]
 
 
 def measure_delivered_everyday(environment: Environment) -> Result:
-    """CPU, latency and Kafka requests of light traffic, QoS 2 and calls, beside release 0.4.0."""
-    result = Result("delivered-everyday", f"Everyday traffic beside {_RELEASE}, 128 B")
-    environment.stop_stack()
-    folder = environment.folder / "everyday"
-    release = export_commit(_COMMIT, folder / "source")
-    with _running(OURS, ROOT, folder / "ours") as ours, _running(_RELEASE, release, folder / "old") as old:
+    """CPU, latency and Kafka requests of light traffic, QoS 2 and calls, beside a --baseline."""
+    result = Result("delivered-everyday", "Everyday traffic, 128 B")
+    with ExitStack() as running:
+        stacks = [
+            running.enter_context(_running(name, source, environment.folder / f"everyday-{name}"))
+            for name, source in environment.checkouts.items()
+        ]
         environment.notify("warming up")
-        warm_ups = result.details["warm-up"] = {OURS: list[Measured](), _RELEASE: list[Measured]()}
-        for (pattern, shape), stack in product(_WARM_UP, (ours, old)):
+        warm_ups = result.details["warm-up"] = {name: list[Measured]() for name in environment.checkouts}
+        for (pattern, shape), stack in product(_WARM_UP, stacks):
             warm_up = _deliveries(pattern, **shape)(stack, _WARM_UP_SECONDS * environment.scale)
             warm_ups[stack.broker.name].append(uvloop.run(warm_up))
-
-        def compare(name: str, load: _Load, goals: _Goals) -> None:
+        for name, load, values in _cases():
             environment.notify(name)
-            result.details[name] = _alternate(environment, (ours, old), load)
-            result.figures += _figures(name, result.details[name], goals)
-
-        for case in _cases():
-            compare(*case)
-        compare("50 calls/s", _calls(50), {"p50": lambda _: None})
-        bound = at_most(3 * (result.figures[-1].value or 0))
-        compare("200 calls/s", _calls(200), {"p50": lambda _: bound})
+            result.details[name] = _alternate(environment, stacks, load)
+            result.figures += [_figure(name, value, result.details[name]) for value in values]
     errors = sum(abs(run["missing"]) for rounds in result.details.values() for run in rounds[OURS])
     result.figures.append(Figure("lost or duplicated", errors, "", at_most(0)))
     return result
@@ -149,7 +144,7 @@ def measure_delivered_everyday(environment: Environment) -> Result:
 
 @contextmanager
 def _running(name: str, source: Path, data: Path) -> Iterator[_Stack]:
-    with running_up(data, source=source) as up:
+    with running_up(data, source=source, python=python_of(source)) as up:
         processes = {name_of(child.pid): child.pid for child in psutil.Process(up.pid).children()}
         [kafka] = (pid for label, pid in processes.items() if label.startswith("kafka"))
         with kafka_requests(kafka) as requests:
@@ -165,9 +160,8 @@ def _alternate(environment: Environment, stacks: Sequence[_Stack], load: _Load) 
     return rounds
 
 
-def _figures(name: str, rounds: dict[str, list[Measured]], goals: _Goals) -> Iterator[Figure]:
-    for what, goal in goals.items():
-        unit, value_of = _VALUES[what]
-        values = {broker: list(map(value_of, found)) for broker, found in rounds.items()}
-        ours, theirs = median(values[OURS]), median(values[_RELEASE])
-        yield Figure(f"{name}, {what}", ours, unit, goal(theirs), {_RELEASE: theirs}, rounds=values)
+def _figure(name: str, value: str, rounds: dict[str, list[Measured]]) -> Figure:
+    unit, value_of = _VALUES[value]
+    values = {broker: list(map(value_of, found)) for broker, found in rounds.items()}
+    peers = {broker: median(found) for broker, found in values.items() if broker != OURS}
+    return Figure(f"{name}, {value}", median(values[OURS]), unit, peers=peers, rounds=values)

@@ -33,7 +33,6 @@ _RATE, _ROLLOVER_SECONDS = 1_000, 10
 
 def measure_disk(environment: Environment) -> Result:
     """Bytes in Kafka for each message, and the CPU that compression takes."""
-    environment.stop_stack()
     plain, compressed = (_measure(environment, codec) for codec in ("none", "lz4"))
     figures = [
         Figure(name, value, unit, peers={"lz4": compressed[name, unit]})

@@ -16,7 +16,6 @@ _PATTERNS = ("clean", "shared")
 def measure_distant_kafka(environment: Environment) -> Result:
     """Latency of clean sessions and a shared subscription, with a round trip of 10 ms to Kafka."""
     result = Result("distant-kafka", f"10 ms to Kafka: {_RATE} messages a second, QoS 1")
-    environment.stop_stack()
     environment.notify("starting a stack behind a relay")
     options = StackOptions(environment.folder / "distant-kafka", default_partitions=1)
     with stack_behind_relay(options) as (stack, relay):

@@ -1,4 +1,4 @@
-"""A fleet of impatient devices in reconnect storms, beside peers, fixed paces and a release."""
+"""A fleet of impatient devices in reconnect storms, beside peers and a baseline."""
 
 import tempfile
 from collections.abc import Callable
@@ -17,15 +17,12 @@ from bench.fleet.brokers import (
     MosquittoBroker,
     StackBroker,
     UpBroker,
-    export_commit,
 )
 from bench.fleet.figures import (
-    BROADCAST_PHASES,
     COMPARED_PHASES,
     FIRMWARE_PHASES,
-    broadcast_figures,
-    pace_figures,
-    release_figures,
+    firmware_figures,
+    paced_figures,
     variant_figures,
 )
 from bench.fleet.options import VARIANTS
@@ -44,66 +41,42 @@ def measure_fleet(environment: Environment) -> Result:
     """15,000 impatient devices arrive at once, get commands, and return after outages and restarts."""
     options = environment.fleet
     devices = max(1, int(options.devices * environment.scale))
-    environment.stop_stack()
     allow_files(max(_OPEN_FILES, devices + _SPARE_FILES))  # the brokers inherit the limit
     result = Result("fleet", f"A fleet of {devices:,} impatient devices")
     run = partial(_run, environment, result)
     schedule = Schedule(devices, options.phases, options.limit, quiet_seconds=60 * environment.scale)
-    storms = {}
     for name in options.variants:
         variant = VARIANTS[name]
         size = min(devices, variant.most_devices or devices)
         own = replace(schedule, devices=size, patience=variant.patience, variant=variant)
         users = own.client_ids
-        storms[name] = run(f"{name}, {OURS}", partial(StackBroker, variant=variant, users=users), own)
+        storm = run(f"{name}, {OURS}", partial(StackBroker, variant=variant, users=users), own)
         peers: dict[str, Callable[[Path], FleetBroker]] = {}
         if options.has_peer and is_installed(MOSQUITTO):
             peers[MOSQUITTO] = partial(MosquittoBroker, variant=variant, users=users)
         if environment.has_hivemq and variant.transport == "tcp":
             peers[HIVEMQ] = HiveMqBroker
         outcomes = {peer: run(f"{name}, {peer}", broker_in, own) for peer, broker_in in peers.items()}
-        result.figures += variant_figures(name, storms[name], outcomes)
-    schedule = replace(schedule, phases=COMPARED_PHASES)
-    if "pace" in options.comparisons:
-        plain = partial(StackBroker, variant=VARIANTS["plain"], users=())
-        paced = {pace: run(f"{pace}/s", plain, replace(schedule, pace=pace)) for pace in options.paces}
-        result.figures += pace_figures(storms.get("plain", RunOutcome()), paced)
-    if "release" in options.comparisons:
-        schedule = replace(schedule, pace=options.release_pace)
-        source = export_commit(options.release, environment.folder / "release")
-        ours = run(f"{schedule.pace}/s, this tree", partial(UpBroker, source=ROOT), schedule)
-        release = run(f"{schedule.pace}/s, {options.release}", partial(UpBroker, source=source), schedule)
-        result.figures += release_figures(options.release, ours, release)
-    _compare_broadcasts(environment, result, devices)
+        result.figures += variant_figures(name, storm, outcomes)
+    if "paced" in options.comparisons:
+        paced = replace(schedule, phases=COMPARED_PHASES, pace=options.pace)
+        outcomes = {
+            name: run(f"{options.pace}/s, {name}", partial(UpBroker, source=source), paced)
+            for name, source in environment.checkouts.items()
+        }
+        result.figures += paced_figures(outcomes.pop(OURS), outcomes)
+    if "firmware" in options.comparisons:
+        firmware = replace(schedule, devices=min(devices, _FIRMWARE_DEVICES), phases=FIRMWARE_PHASES)
+        outcomes = {OURS: run(f"firmware, {OURS}", partial(UpBroker, source=ROOT), firmware)}
+        if options.has_peer and is_installed(MOSQUITTO):
+            plain = partial(MosquittoBroker, variant=VARIANTS["plain"], users=())
+            outcomes[MOSQUITTO] = run(f"firmware, {MOSQUITTO}", plain, firmware)
+        result.figures += firmware_figures(outcomes.pop(OURS), outcomes)
     if "stored-firmware" in options.comparisons:
         stored = int(max(options.stored) * environment.scale)
         environment.notify(f"storing {stored:,} devices")
         result.figures += measure_stored_firmware(environment.folder / "stored", stored, options.limit)
     return result
-
-
-def _compare_broadcasts(environment: Environment, result: Result, devices: int) -> None:
-    options = environment.fleet
-    for name, size, phases in (
-        ("broadcasts", devices, BROADCAST_PHASES),
-        ("firmware", min(devices, _FIRMWARE_DEVICES), FIRMWARE_PHASES),
-    ):
-        if name not in options.comparisons:
-            continue
-        brokers: dict[str, Callable[[Path], FleetBroker]] = {OURS: partial(UpBroker, source=ROOT)}
-        if options.has_peer and is_installed(MOSQUITTO):
-            brokers[MOSQUITTO] = partial(MosquittoBroker, variant=VARIANTS["plain"], users=())
-        if name == "broadcasts":  # an image for so many devices stops that release's router
-            source = export_commit(options.broadcast_release, environment.folder / "broadcast-release")
-            brokers[options.broadcast_release] = partial(UpBroker, source=source)
-        schedule = Schedule(
-            size, phases, options.limit, quiet_seconds=60 * environment.scale, has_persistent_bystander=True
-        )
-        runs = {
-            who: _run(environment, result, f"{name}, {who}", broker, schedule)
-            for who, broker in brokers.items()
-        }
-        result.figures += broadcast_figures(name, runs.pop(OURS), runs)
 
 
 def _run(

@@ -6,12 +6,10 @@ from functools import partial
 
 from bench.environment import Environment
 from bench.figures import Figure, Result, at_least, at_most
-from bench.fleet.brokers import export_commit
 from bench.fleet.coordinator_start import Start, measure_starts
 from bench.fleet.growth import Growth, measure_growth
 from bench.fleet.phases import Schedule
 from bench.load.connections import allow_files
-from bench.load.process import ROOT
 
 _PHASES = ("quiet", "router", "kill", "restart")
 _OTHER_NODES_DEVICES = 100_000
@@ -25,13 +23,9 @@ def measure_fleet_growth(environment: Environment) -> Result:
         environment.console.print(f"{stored:,} stored, {line}", highlight=False, markup=False, soft_wrap=True)
 
     options, scale, folder = environment.fleet, environment.scale, environment.folder / "growth"
-    environment.stop_stack()
     allow_files(_OPEN_FILES)
     result = Result("fleet-growth", "Stored devices")
-    if "release" in options.comparisons:
-        sources = {"ours": ROOT, "release": export_commit(options.release, folder / "release")}
-        starts = measure_starts(folder, int(_OTHER_NODES_DEVICES * scale), sources)
-        result.figures += _start_figures(starts["ours"], starts["release"], options.release)
+    result.figures += _start_figures(*measure_starts(folder, int(_OTHER_NODES_DEVICES * scale)))
     connected = max(1, int(options.devices * scale))
     schedule = Schedule(connected, _PHASES, options.limit, quiet_seconds=60 * scale, checks_statuses=False)
     grown = {}
@@ -46,19 +40,10 @@ def measure_fleet_growth(environment: Environment) -> Result:
     return result
 
 
-def _start_figures(ours: tuple[Start, Start], release: tuple[Start, Start], commit: str) -> Iterator[Figure]:
+def _start_figures(empty: Start, full: Start) -> Iterator[Figure]:
     name = "a coordinator with other nodes' devices"
-    grown, grown_before = (full.mib - empty.mib for empty, full in (ours, release))
-    yield Figure(f"{name}: more memory", grown, "MiB", at_most(20), {commit: grown_before})
-    note = f"{ours[0].seconds:.1f} s without them; CPU {ours[1].cpu_seconds:.1f} against {release[1].cpu_seconds:.1f} s"
-    yield Figure(
-        f"{name}: start",
-        ours[1].seconds,
-        "s",
-        at_most(0.3 * release[1].seconds),
-        {commit: release[1].seconds},
-        note,
-    )
+    yield Figure(f"{name}: more memory", full.mib - empty.mib, "MiB", at_most(20))
+    yield Figure(f"{name}: start", full.seconds, "s", note=f"{empty.seconds:.1f} s without them")
 
 
 def _size_figures(stored: int, growth: Growth) -> Iterator[Figure]:

@@ -153,7 +153,6 @@ class _Cluster:
 
 def measure_many_edges(environment: Environment) -> Result:
     """The delay of a bystander's messages and the stack's CPU, beside 500 and 2,000 idle edges."""
-    environment.stop_stack()
     options = StackOptions(
         environment.folder / "many-edges",
         edges=_REAL_EDGES,

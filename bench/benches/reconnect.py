@@ -54,7 +54,6 @@ def measure_reconnect(environment: Environment) -> Result:
     """100,000 idle connections on seven gateways, and their reconnects after `kill -9` of one."""
     each = -(-int(_CLIENTS * environment.scale) // _GATEWAYS)
     total = each * _GATEWAYS
-    environment.stop_stack()
     allow_files(2 * each)  # the brokers inherit the limit
     peer_rate, peer_kib = _measure_peer(environment.folder, each)
     options = StackOptions(

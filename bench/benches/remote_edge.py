@@ -8,15 +8,16 @@ from dataclasses import dataclass, field
 import psutil
 import uvloop
 
+from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
+from bench.brokers import broker_of
+from bench.delivery_stack import deliver, warm_up
 from bench.environment import Environment
 from bench.figures import Figure, Result, at_most
-from bench.load.pairs import PairsLoad
-from bench.load.process import run
 from bench.processes import resident_bytes
 from bench.relay import KafkaRelay
 from bench.remote_site import connect_times, puback_times, stall
-from bench.stacks import extra_gateways
+from bench.stacks import extra_gateways, stack_with_routes
 from bench.statistics import median, percentile
 
 _ROUND_TRIP = 0.08
@@ -26,7 +27,8 @@ _IDLE_SECONDS = 60.0
 _CONNECT_SECONDS = 10.0
 _DRAIN_SECONDS = 2.0
 _PUBLISHES = 30
-_FOREIGN_MESSAGES = 30_000
+_FOREIGN_SECONDS = 5.0
+_BATCH_SECONDS = 20
 _NOISE = 1.5
 """A p90 within this factor of the baseline counts as unchanged."""
 
@@ -41,24 +43,29 @@ class _Site:
 
 def measure_remote_edge(environment: Environment) -> Result:
     """An edge 80 ms from Kafka: its traffic, footprint and latency, and its effect on other gateways."""
-    baseline = _connects_elsewhere(environment)
-    with _remote_site(environment, "edge") as edge:
-        _measure_latency(environment, edge)
-        _measure_stall(environment, edge)
-        # The combined gateway disturbs the others, so it joins only now.
-        with _remote_site(environment, "combined") as combined:
-            _measure_latency(environment, combined)  # Meanwhile it finishes loading its partitions.
-            _measure_idle(environment, [edge, combined])
-            _measure_foreign_traffic(environment, [edge, combined])
-            _measure_stall(environment, combined)
+    environment.notify("starting a stack")
+    with stack_with_routes(environment.folder / "remote-edge", _BATCH_SECONDS) as stack:
+        stack.wait_ready("sink")  # its startup would take CPU from the measurement
+        warm_up(broker_of(stack), environment.scale, ["persistent"])
+        baseline = _connects_elsewhere(environment, stack)
+        with _remote_site(environment, stack, "edge") as edge:
+            _measure_latency(environment, stack, edge)
+            _measure_stall(environment, stack, edge)
+            # The combined gateway disturbs the others, so it joins only now.
+            with _remote_site(environment, stack, "combined") as combined:
+                _measure_latency(
+                    environment, stack, combined
+                )  # Meanwhile it finishes loading its partitions.
+                _measure_idle(environment, [edge, combined])
+                _measure_foreign_traffic(environment, stack, [edge, combined])
+                _measure_stall(environment, stack, combined)
     details = {"edge": edge.measured, "combined": combined.measured}
     figures = _figures(baseline, edge.measured, combined.measured, _STALL_SECONDS * environment.scale)
     return Result("remote-edge", "An edge with an 80 ms round trip to Kafka", figures, details=details)
 
 
 @contextmanager
-def _remote_site(environment: Environment, role: str) -> Iterator[_Site]:
-    stack = environment.stack()
+def _remote_site(environment: Environment, stack: Stack, role: str) -> Iterator[_Site]:
     environment.notify(f"starting a remote gateway in the {role} role")
     with (
         KafkaRelay(stack.kafka, _ROUND_TRIP) as relay,
@@ -68,21 +75,21 @@ def _remote_site(environment: Environment, role: str) -> Iterator[_Site]:
         yield _Site(address, pid, relay)
 
 
-def _connects_elsewhere(environment: Environment) -> list[float]:
-    return uvloop.run(connect_times(environment.stack().mqtt, _CONNECT_SECONDS * environment.scale))
+def _connects_elsewhere(environment: Environment, stack: Stack) -> list[float]:
+    return uvloop.run(connect_times(stack.mqtt, _CONNECT_SECONDS * environment.scale))
 
 
-def _measure_latency(environment: Environment, site: _Site) -> None:
+def _measure_latency(environment: Environment, stack: Stack, site: _Site) -> None:
     environment.notify(f"{site.address.node}: connects and publishes")
-    connects = _connects_elsewhere(environment)
+    connects = _connects_elsewhere(environment, stack)
     pubacks = uvloop.run(puback_times(site.address, int(_PUBLISHES * environment.scale)))
     site.measured.update(connect_p90=percentile(connects, 90) * 1e3, puback=median(pubacks) / _ROUND_TRIP)
 
 
-def _measure_stall(environment: Environment, site: _Site) -> None:
+def _measure_stall(environment: Environment, stack: Stack, site: _Site) -> None:
     seconds = _STALL_SECONDS * environment.scale
     environment.notify(f"{site.address.node}: a stall of {seconds:.0f} s")
-    stalled = uvloop.run(stall(site.relay, site.address, environment.stack().mqtt, seconds))
+    stalled = uvloop.run(stall(site.relay, site.address, stack.mqtt, seconds))
     site.measured.update(
         stalled_p90=percentile(stalled.connects, 90) * 1e3,
         stalled_longest=max(stalled.connects) * 1e3,
@@ -107,18 +114,15 @@ def _measure_idle(environment: Environment, sites: Sequence[_Site]) -> None:
         )
 
 
-def _measure_foreign_traffic(environment: Environment, sites: Sequence[_Site]) -> None:
-    others = environment.stack().mqtt
-    load = PairsLoad(
-        others[0].host, [address.port for address in others], int(_FOREIGN_MESSAGES * environment.scale)
-    )
+def _measure_foreign_traffic(environment: Environment, stack: Stack, sites: Sequence[_Site]) -> None:
     before, began_at = [site.relay.total_bytes for site in sites], time.monotonic()
-    messages = run(load, 120)["messages"]
+    seconds = _FOREIGN_SECONDS * environment.scale
+    messages = deliver(broker_of(stack), pattern="persistent", warm_up=0, seconds=seconds)["messages"]
     time.sleep(_DRAIN_SECONDS)
-    seconds = time.monotonic() - began_at
+    elapsed = time.monotonic() - began_at
     for site, earlier in zip(sites, before, strict=True):
         total = site.relay.total_bytes - earlier
-        above_idle = total - site.measured["idle_rate"] * seconds
+        above_idle = total - site.measured["idle_rate"] * elapsed
         site.measured.update(foreign=round(above_idle / messages), foreign_with_idle=total / messages)
 
 

@@ -12,17 +12,14 @@ from pathlib import Path
 
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.router import SECONDS_TO_START, SECONDS_TO_TAKE_OVER
-from admin.stack.supervisor import Part
-from bench.environment import SMALL_TABLE, Environment
-from bench.figures import Figure, Result, Target, at_most
-from bench.load.latency import LatencyLoad
-from bench.load.steady import SteadyTraffic
+from bench.environment import Environment
+from bench.figures import Figure, Result, at_most
+from bench.load.steady import RATE, SteadyTraffic
 from bench.processes import tree_cpu_seconds
 from bench.routes import NODE, create_node, mixed_filters, write_routes
-from bench.stacks import PARTITIONS, kafka_alone, with_memory
+from bench.stacks import PARTITIONS, SMALL_TABLE, kafka_alone
 from sluicemq.contracts.kafka_topics import KafkaTopics
 
-_LARGE_ROUTER_MEMORY = "2g"
 _PEER = "one router"
 _IDLE_SECONDS = 45.0
 """Steady traffic before the first fault; long enough for the standby to refresh a small table once."""
@@ -31,38 +28,19 @@ _SETTLE_SECONDS = 3.0
 
 def measure_router_failover(environment: Environment) -> Result:
     """The longest message delay after kill -9, SIGSTOP and SIGTERM of the active router, at 1,000 routes."""
-    return _measure(environment, "router-failover", is_large=False)
-
-
-def measure_router_failover_large(environment: Environment) -> Result:
-    """The same failovers at a million routes."""
-    return _measure(environment, "router-failover-large", is_large=True)
-
-
-def _measure(environment: Environment, name: str, *, is_large: bool) -> Result:
-    routes = environment.million if is_large else SMALL_TABLE
-    environment.stop_stack()
-    environment.notify(f"starting two routers on {routes:,} routes")
-    with _stack(environment.folder / name, routes, is_large=is_large) as stack:
-        figures = asyncio.run(_Failovers(environment, stack).measure(has_targets=not is_large))
-    return Result(
-        name, f"Router failover, {routes:,} routes, {LatencyLoad.rate:.0f} messages a second", figures
-    )
+    environment.notify(f"starting two routers on {SMALL_TABLE:,} routes")
+    with _stack(environment.folder / "router-failover") as stack:
+        figures = asyncio.run(_Failovers(environment, stack).measure())
+    title = f"Router failover, {SMALL_TABLE:,} routes, {RATE} messages a second"
+    return Result("router-failover", title, figures)
 
 
 @contextmanager
-def _stack(folder: Path, routes: int, *, is_large: bool) -> Iterator[Stack]:
-    def sized(part: Part) -> Part:
-        return (
-            with_memory(part, _LARGE_ROUTER_MEMORY) if is_large and part.name.startswith("router") else part
-        )
-
+def _stack(folder: Path) -> Iterator[Stack]:
     with kafka_alone(folder) as kafka:  # so that both routers start with the whole table
-        create_node(kafka.bootstrap, KafkaTopics())
-        write_routes(kafka.bootstrap, KafkaTopics(), ((filter, NODE) for filter in mixed_filters(routes)))
-    options = StackOptions(
-        folder, gateways=1, partitions=PARTITIONS, persistence=False, routers=2, customize=sized
-    )
+        create_node(kafka, KafkaTopics())
+        write_routes(kafka, KafkaTopics(), ((filter, NODE) for filter in mixed_filters(SMALL_TABLE)))
+    options = StackOptions(folder, gateways=1, partitions=PARTITIONS, persistence=False, routers=2)
     with embedded_stack(options) as stack:
         yield stack
 
@@ -73,12 +51,9 @@ class _Failovers:
     def __init__(self, environment: Environment, stack: Stack) -> None:
         self._environment, self._stack = environment, stack
         [gateway] = stack.mqtt
-        self._traffic = SteadyTraffic(LatencyLoad(gateway.host, gateway.port, gateway.port, seconds=0))
+        self._traffic = SteadyTraffic(gateway.host, gateway.port)
 
-    async def measure(self, *, has_targets: bool) -> list[Figure]:
-        def target(limit: float) -> Target | None:
-            return at_most(limit) if has_targets else None
-
+    async def measure(self) -> list[Figure]:
         async with self._traffic.flowing():
             idle = await self._idle_percent(await self._standby())
             killed = await self._longest_delay("kill -9", self._kill)
@@ -88,12 +63,12 @@ class _Failovers:
             alone = await self._longest_delay(f"kill -9 of {_PEER}", self._kill)
         return [
             Figure(
-                "longest delay after kill -9", killed, "s", target(5), {_PEER: alone - SECONDS_TO_TAKE_OVER}
+                "longest delay after kill -9", killed, "s", at_most(5), {_PEER: alone - SECONDS_TO_TAKE_OVER}
             ),
-            Figure("longest delay after SIGSTOP and SIGCONT", paused, "s", target(5)),
-            Figure("longest delay after SIGTERM", terminated, "s", target(1)),
+            Figure("longest delay after SIGSTOP and SIGCONT", paused, "s", at_most(5)),
+            Figure("longest delay after SIGTERM", terminated, "s", at_most(1)),
             Figure(
-                "CPU of the idle standby", idle, "% of a core", target(5), note="JVM and Python processes"
+                "CPU of the idle standby", idle, "% of a core", at_most(5), note="JVM and Python processes"
             ),
             *(
                 Figure(f"messages {error}", count, "", at_most(0), note=f"of {len(self._traffic.due_at):,}")

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 import psutil
 
@@ -16,16 +15,14 @@ from admin.stack.kafka import running_kafka
 from admin.stack.router import router_part
 from admin.stack.supervisor import Supervisor
 from bench.environment import Environment
-from bench.figures import Figure, Result, Timeline, at_most
-from bench.jvm import SizeWatch, largest_classes, live_heap_bytes
-from bench.load.process import run
-from bench.load.subscriptions import SubscriptionsLoad
-from bench.processes import proportional_bytes, resident_bytes, tree
+from bench.figures import Figure, Result, at_most
+from bench.jvm import SizeWatch, live_heap_bytes
+from bench.processes import resident_bytes
 from bench.rollovers import RolloverWatch
 from bench.routed_stream import FILTER, RoutedStream
 from bench.routes import NODE, create_node, mixed_filters, write_routes
 from bench.stacks import PARTITIONS, with_memory
-from bench.statistics import Rollover, Sample, around, median
+from bench.statistics import Rollover, around, median
 from sluicemq.contracts.kafka_topics import KafkaTopics
 
 _MIB = 2**20
@@ -70,52 +67,22 @@ class Measured:
     builds: list[float]
     """Of each rollover: seconds from the next generation's start until it routes."""
     rollovers: list[Rollover]
-    samples: list[Sample]
-    at: list[float]
-    """When the rollovers were, on the samples' clock."""
     peak: int
     """The JVM's peak resident memory."""
     heap: int | None
     """The live heap with one table."""
-    largest: dict[str, int]
-    """Heap bytes of the largest classes."""
-    python: int
-    """The PSS of the router's Python processes."""
-
-    def details(self) -> dict[str, Any]:
-        """As JSON."""
-        pauses = [rollover.pause for rollover in self.rollovers]
-        found = {"cold_s": self.cold, "warm_s": self.warm, "builds_s": self.builds, "pauses_s": pauses}
-        return {
-            "memory": self.size.memory,
-            "peak": self.peak,
-            "heap": self.heap,
-            "largest": self.largest,
-            "python": self.python,
-        } | found
 
 
 def measure_routes(environment: Environment) -> Result:
     """One or ten million routes (--millions): table build time, rollover pause and driver memory."""
     result = Result("routes", "The router's table of a million routes and more")
-    environment.stop_stack()
-    found = []
     for millions in environment.millions:
         size = MILLIONS[millions]
         _require_memory(size)
         routes = int(size.routes * environment.scale)
-        found.append(_measure(environment, size, routes, environment.folder / f"routes-{millions}"))
-    peer = environment.peers()["mosquitto"]
-    theirs = None
-    if peer is not None:
-        environment.notify(f"mosquitto with {environment.million:,} subscriptions")
-        theirs = run(SubscriptionsLoad(peer.host, peer.ports[0], peer.pid, environment.million), 400)
-    for sized in found:
-        result.figures += _figures(sized, theirs if sized is found[0] else None)
-        name = f"{sized.routes:,} routes"
-        result.plots.append(Timeline(f"Latency through the router, {name}", sized.samples, sized.at))
-        result.details[name] = sized.details()
-    result.details["mosquitto"] = theirs
+        result.figures += _figures(
+            _measure(environment, size, routes, environment.folder / f"routes-{millions}")
+        )
     return result
 
 
@@ -128,32 +95,44 @@ def _require_memory(size: Size) -> None:
         )
 
 
-def _figures(measured: Measured, theirs: dict[str, Any] | None) -> list[Figure]:
+def _figures(measured: Measured) -> list[Figure]:
     routes = f"{measured.routes:,} routes"
     bytes_each = (measured.heap or 0) / measured.routes
     pauses = [rollover.pause for rollover in measured.rollovers]
-    beside = {} if theirs is None else {"mosquitto": theirs["bytes"] / theirs["subscriptions"]}
     return [
         Figure(
-            f"start to first message, {routes}", measured.warm, "s",
+            f"start to first message, {routes}",
+            measured.warm,
+            "s",
             note=f"{measured.cold:.0f} s without a local snapshot",
         ),
         Figure(
-            f"startup of the next generation, {routes}", median(measured.builds) if measured.builds else None, "s",
+            f"startup of the next generation, {routes}",
+            median(measured.builds) if measured.builds else None,
+            "s",
             note="planning, reading the table, broadcasting it; the one before routes meanwhile",
         ),
         Figure(
-            f"pause at a rollover, {routes}", max(pauses) if pauses else None, "s", at_most(3.0),
+            f"pause at a rollover, {routes}",
+            max(pauses) if pauses else None,
+            "s",
+            at_most(3.0),
             note=f"longest of {len(pauses)}",
         ),
-        Figure(f"peak JVM memory, {routes}", measured.peak / _MIB, "MiB", note=f"its heap is {measured.size.memory}"),
         Figure(
-            f"live heap, {routes}", None if measured.heap is None else measured.heap / _MIB, "MiB",
+            f"peak JVM memory, {routes}",
+            measured.peak / _MIB,
+            "MiB",
+            note=f"its heap is {measured.size.memory}",
+        ),
+        Figure(
+            f"live heap, {routes}",
+            None if measured.heap is None else measured.heap / _MIB,
+            "MiB",
             note="after a collection, one table",
         ),
-        Figure(f"live heap per route, {routes}", bytes_each or None, "B", None, beside),
-        Figure(f"memory of Python processes, {routes}", measured.python / _MIB, "MiB"),
-    ]  # fmt: skip
+        Figure(f"live heap per route, {routes}", bytes_each or None, "B"),
+    ]
 
 
 def _measure(environment: Environment, size: Size, routes: int, folder: Path) -> Measured:
@@ -224,12 +203,5 @@ class _Run:
         if heap is not None:  # The first collection triggers Spark's cleaner; the second frees the memory.
             time.sleep(_SECONDS_AFTER)
             heap = live_heap_bytes(pid)
-        python = sum(
-            bytes_
-            for name, bytes_ in proportional_bytes(tree(pid)).items()
-            if not name.endswith(f"JVM {pid}")
-        )
-        return Measured(
-            self.size, self.routes, cold, warm, builds, around(samples, starts, 1.0, after), samples, starts,
-            max(memory.sizes), heap, largest_classes(pid), python,
-        )  # fmt: skip
+        rollovers = around(samples, starts, 1.0, after)
+        return Measured(self.size, self.routes, cold, warm, builds, rollovers, max(memory.sizes), heap)

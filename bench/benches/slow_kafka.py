@@ -47,7 +47,6 @@ _GOALS: Mapping[float, Mapping[str, Target]] = {
 
 def measure_slow_kafka(environment: Environment) -> Result:
     """Service at Kafka round trips of 1 s and 2.1 s while a gateway restarts; idle Kafka clients and threads."""
-    environment.stop_stack()
     scale = environment.scale
     title = (
         f"Kafka is slow for {_SLOW * scale:g} s: a message a second, and {_counted_connects(scale)} CONNECTs"

@@ -40,7 +40,6 @@ _METRICS = ("generation", "table_routes", "table_shapes", "query_failures_total"
 
 def measure_soak(environment: Environment) -> Result:
     """Memory, threads, files and folders over two hours of rollovers, churn and traffic. Only with --only."""
-    environment.stop_stack()
     out = environment.out / time.strftime("soak-%Y%m%d-%H%M%S")
     data, temporary = environment.folder / "soak", environment.folder / "soak-tmp"
     out.mkdir(parents=True)

@@ -37,7 +37,6 @@ _TIMEOUT = 600.0  # seconds for any phase
 
 def measure_spool(environment: Environment) -> Result:
     """A million messages into a spool and out of it, beside an edge without one. There is no router."""
-    environment.stop_stack()
     count, folder = environment.million, environment.folder / "spool"
     with running_kafka(folder) as (broker, supervisor), KafkaRelay(broker.bootstrap) as relay:
         create_topics(broker.bootstrap, _TOPICS.shared(4), replication=1)
@@ -86,7 +85,7 @@ class _Edge:
 
     def ingest(self, count: int, connections: int = 8, window: int = 1_000) -> tuple[float, list[float]]:
         """Publish at least `count` messages."""
-        load = IngestLoad(self._address.host, self._address.port, 0, connections=connections, window=window)
+        load = IngestLoad(self._address.host, self._address.port, connections=connections, window=window)
         return asyncio.run(asyncio.wait_for(self._ingest(load, count), _TIMEOUT))
 
     def drain(self) -> tuple[float, list[float]]:

@@ -4,10 +4,10 @@ import time
 from pathlib import Path
 
 from admin.stack import sink
+from bench.brokers import MOSQUITTO, OURS, Broker, mosquitto
+from bench.delivery_stack import deliver
 from bench.environment import Environment
-from bench.figures import Bars, Figure, Result, at_most
-from bench.load.ingest import IngestLoad
-from bench.load.process import run
+from bench.figures import Figure, Result, at_most
 from bench.processes import CpuMeter, name_of, proportional_bytes, tree
 from bench.stacks import PARTITIONS
 from bench.up import running_up
@@ -19,12 +19,11 @@ _SETTLE = 20.0
 def measure_stack(environment: Environment) -> Result:
     """Startup time with an empty and an existing data folder, and idle memory."""
     result = Result("stack", "The embedded stack, `sluicemq up`, two gateways")
-    environment.stop_stack()
     data, flags = environment.folder / "up", ("--partitions", str(PARTITIONS))
     environment.notify("starting on an empty folder")
     with running_up(data, *flags) as fresh:
-        where = fresh.ready["mqtt"][0]
-        run(IngestLoad(where["host"], where["port"], environment.seconds), environment.seconds + 60)
+        ports = tuple(address["port"] for address in fresh.ready["mqtt"])
+        deliver(Broker(OURS, ports, fresh.pid), seconds=environment.seconds)
     environment.notify("starting on its data")
     log = data / "logs" / "sink.log"
     old = log.stat().st_size
@@ -35,10 +34,8 @@ def measure_stack(environment: Environment) -> Result:
         time.sleep(_SETTLE)
         cpu = {name: 100 * used / _SETTLE for name, used in meter.seconds().items()}
         memory = proportional_bytes(tree(existing.pid))
-    peers = {
-        name: sum(proportional_bytes(tree(peer.pid)).values()) / 2**20 if peer else None
-        for name, peer in environment.peers().items()
-    }
+    with mosquitto(environment.folder) as peer:
+        peers = {MOSQUITTO: sum(proportional_bytes([peer.pid]).values()) / 2**20 if peer else None}
     total = sum(memory.values()) / 2**20
     result.figures = [
         Figure("memory, idle (sum of PSS)", total, "MiB", at_most(1_650), peers),
@@ -46,11 +43,6 @@ def measure_stack(environment: Environment) -> Result:
         Figure("READY on an empty folder", fresh.seconds_to_start, "s"),
         Figure("READY on existing data", existing.seconds_to_start, "s", at_most(25.0)),
     ]
-    parts: dict[str, float] = {}
-    for name, size in memory.items():
-        part = name.rpartition(" ")[0]
-        parts[part] = parts.get(part, 0.0) + size / 2**20
-    result.plots = [Bars("Memory of the idle stack by process", "MiB", parts)]
     result.details = {"memory_mib": {name: size / 2**20 for name, size in memory.items()}, "cpu_percent": cpu}
     return result
 

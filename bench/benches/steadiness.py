@@ -1,7 +1,7 @@
 """Whether the delivery rate holds through the router's rollovers."""
 
 from bench.environment import Environment
-from bench.figures import Bars, Figure, Result, at_least, at_most
+from bench.figures import Figure, Result, at_least, at_most
 from bench.load.process import Measured, run
 from bench.load.steadiness import SteadinessLoad
 from bench.statistics import best_quarter
@@ -41,12 +41,6 @@ def measure_steadiness(environment: Environment) -> Result:
         Figure("subscription changes", measured["changing"]["change_rate"], "/s", changes),
         Figure("lost or duplicated", abs(measured["missing"]), "", at_most(0)),
     ]
-    bars = {
-        f"{name}, {what}": of(phase["rates"])
-        for name, phase in phases.items()
-        for what, of in (("best quarter", best_quarter), ("worst slice", min))
-    }
-    result.plots.append(Bars("Steadiness at saturation", "deliveries per second", bars))
     return result
 
 

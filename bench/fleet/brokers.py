@@ -1,14 +1,12 @@
-"""The brokers that a fleet connects to: the embedded stack, `sluicemq up` of any source tree, and the peers."""
+"""The brokers that a fleet connects to: the embedded stack, `sluicemq up` of any checkout, and the peers."""
 
 import random
-import subprocess
-import tarfile
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import replace
-from io import BytesIO
+from itertools import batched
 from pathlib import Path
 
 import psutil
@@ -24,9 +22,8 @@ from bench.credentials import password_file, password_settings
 from bench.fleet.links import PREFERRED_SOURCE, Listeners
 from bench.fleet.options import Variant
 from bench.fleet.passwords import hashes_of, password_of
-from bench.load.process import ROOT
 from bench.processes import name_of
-from bench.up import running_up
+from bench.up import python_of, running_up
 
 _GATEWAYS = 2
 _FIXED_PORTS = range(12_000, 16_000)
@@ -72,16 +69,15 @@ class FleetBroker(ABC):
 
 
 class StackBroker(FleetBroker):
-    """Two gateways and one partition, as `sluicemq up` starts them, and the variant's edges."""
+    """Two gateways and one partition, as `sluicemq up` starts them."""
 
     def __init__(
         self, folder: Path, variant: Variant, users: Sequence[str], devices: int | None = None
     ) -> None:
         """`users` get credentials if the variant has passwords; `devices` is as for `sluicemq up`."""
         super().__init__(folder)
-        count = _GATEWAYS + variant.edges
-        ports = _consecutive_ports(3 * count)
-        tcp, websocket, tls = ports[:count], ports[count : 2 * count], ports[2 * count :]
+        ports = _consecutive_ports(3 * _GATEWAYS)
+        tcp, websocket, tls = batched(ports, _GATEWAYS, strict=True)
         settings = {"SLUICEMQ_PREFERRED_CLIENTS": PREFERRED_SOURCE}
         authority = None
         if variant.hashing:
@@ -90,14 +86,12 @@ class StackBroker(FleetBroker):
             files = write_certificates(folder)
             settings |= {"LISTENER_SSL_ENABLED": "true", "LISTENER_SSL_PEM_CERT": str(files.broker)}
             authority = str(files.authority)
-        first = _GATEWAYS if variant.edges else 0
-        used = {"tcp": tcp, "websocket": websocket, "tls": tls}[variant.transport][first:]
+        used = tls if variant.transport == "tls" else tcp
         self.listeners = Listeners(used, variant.transport, authority, bool(variant.hashing))
         self._tls_ports = {f"{LOOPBACK}:{port}": own for port, own in zip(tcp, tls, strict=True)}
         self._options = StackOptions(
             folder / "data",
             gateways=_GATEWAYS,
-            edges=variant.edges,
             port=tcp[0],
             websocket_port=websocket[0],
             default_partitions=1,
@@ -128,7 +122,7 @@ class StackBroker(FleetBroker):
         self.stack.kill("router")
 
     def restart_nodes(self) -> None:
-        """SIGTERM each gateway and edge, once the one before it is ready again."""
+        """SIGTERM each gateway, once the one before it is ready again."""
         for address in self.stack.mqtt:
             self.stack.wait_restarted(address.node, self.stack.terminate(address.node), _SECONDS_TO_RESTART)
 
@@ -140,7 +134,7 @@ class StackBroker(FleetBroker):
 
 
 class UpBroker(FleetBroker):
-    """`sluicemq up` of a source tree without the admin server, over TCP. It can be started only once."""
+    """`sluicemq up` of a checkout without the admin server, over TCP. It can be started only once."""
 
     def __init__(self, folder: Path, source: Path) -> None:
         super().__init__(folder)
@@ -150,7 +144,8 @@ class UpBroker(FleetBroker):
     def start(self) -> None:
         """Also wait for the sink, whose start would count as the devices' CPU."""
         data = self._folder / "data"
-        up = self._running.enter_context(running_up(data, "--no-admin", source=self._source))
+        running = running_up(data, "--no-admin", source=self._source, python=python_of(self._source))
+        up = self._running.enter_context(running)
         log, deadline = data / "logs" / "sink.log", time.monotonic() + sink.SECONDS_TO_START
         while sink.STARTED not in log.read_text(errors="replace"):
             if time.monotonic() > deadline:
@@ -177,12 +172,8 @@ class MosquittoBroker(FleetBroker):
             files = write_certificates(folder)
             lines += [f"certfile {files.broker}", f"keyfile {files.broker}"]
             authority = str(files.authority)
-        self._port, websocket_port = _consecutive_ports(2)
-        ports = [self._port]
-        if variant.transport == "websocket":  # Version 2.0.11 does not start with only this listener.
-            lines += [f"listener {websocket_port} {LOOPBACK}", "protocol websockets", "socket_domain ipv4"]
-            ports = [websocket_port]
-        self.listeners = Listeners(ports, variant.transport, authority, bool(variant.hashing))
+        [self._port] = _consecutive_ports(1)
+        self.listeners = Listeners([self._port], variant.transport, authority, bool(variant.hashing))
         self._access = "\n".join(lines)
         self._pid = 0
 
@@ -214,17 +205,6 @@ class HiveMqBroker(FleetBroker):
     def processes(self) -> dict[int, str]:
         """Its only process."""
         return {self._pid: HIVEMQ}
-
-
-def export_commit(commit: str, folder: Path) -> Path:
-    """Write a commit's source tree into a folder, and return that; raises `RuntimeError` if git lacks it."""
-    command = ["git", "archive", commit]
-    done = subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
-    if done.returncode:
-        raise RuntimeError(f"git cannot export {commit}: fetch the full history, or give --fleet-release")
-    with tarfile.open(fileobj=BytesIO(done.stdout)) as archive:
-        archive.extractall(folder)  # noqa: S202 - our own history  # nosec B202
-    return folder
 
 
 def _consecutive_ports(count: int) -> list[int]:

@@ -1,8 +1,7 @@
 """What a coordinator pays at its start for the subscriptions of other nodes' devices."""
 
 import time
-from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 
 from admin.kafka_topics import topic_administration
@@ -11,7 +10,7 @@ from admin.stack.kafka import running_kafka
 from admin.stack.supervisor import Supervisor
 from bench.fleet.phases import FLEET
 from bench.fleet.stored import NODES, TOPICS, StoredFleet, create_topics
-from bench.processes import resident_bytes, tree_cpu_seconds
+from bench.processes import resident_bytes
 from sluicemq.contracts import state_record
 from sluicemq.contracts.state_record import GatewayState, RouterSeen
 from sluicemq.contracts.wall_clock import epoch_ms
@@ -26,38 +25,31 @@ class Start:
     """Until a coordinator is ready."""
 
     seconds: float
-    cpu_seconds: float
     mib: float
 
 
-def measure_starts(folder: Path, devices: int, sources: Mapping[str, Path]) -> dict[str, tuple[Start, Start]]:
-    """By source tree, the start in an empty cluster and the one with the devices. No router runs."""
+def measure_starts(folder: Path, devices: int) -> tuple[Start, Start]:
+    """The start in an empty cluster, and the one with the devices. No router runs."""
     with running_kafka(folder / "kafka") as (broker, _):
         kafka = broker.bootstrap
         create_topics(kafka)
         with topic_administration(kafka) as administration:
             administration.create(TOPICS.of_node(_NODE))
-        empty = {name: _start(folder, kafka, source) for name, source in sources.items()}
+        empty = _start(folder, kafka)
         fleet = StoredFleet(kafka, FLEET, devices)
         fleet.write_subscriptions()
         fleet.flush()
         _report_gateways(kafka)
-        return {name: (empty[name], _start(folder, kafka, source)) for name, source in sources.items()}
+        return empty, _start(folder, kafka)
 
 
-def _start(folder: Path, kafka: str, source: Path) -> Start:
-    part = gateway.coordinator_part(_NODE, kafka)
-    # With -P, the working directory does not hide the source tree.
-    command, environment = (
-        [part.command[0], "-P", *part.command[1:]],
-        {**part.environment, "PYTHONPATH": str(source)},
-    )
+def _start(folder: Path, kafka: str) -> Start:
     with Supervisor(folder / "logs") as supervisor:
         began_at = time.monotonic()
-        supervisor.start(replace(part, command=command, environment=environment))
+        supervisor.start(gateway.coordinator_part(_NODE, kafka))
         supervisor.wait_for(_NODE, gateway.COORDINATING, gateway.SECONDS_TO_START)
         seconds, pid = time.monotonic() - began_at, supervisor.pid(_NODE)
-        return Start(seconds, tree_cpu_seconds(pid), resident_bytes(pid) / (1 << 20))
+        return Start(seconds, resident_bytes(pid) / (1 << 20))
 
 
 def _report_gateways(kafka: str) -> None:

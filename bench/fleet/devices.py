@@ -8,7 +8,6 @@ import asyncio
 import random
 import time
 from collections import defaultdict
-from dataclasses import replace
 
 from bench.fleet.links import Listeners
 from bench.fleet.options import VARIANTS, Variant
@@ -32,7 +31,7 @@ class Device(RetryingClient):
     """It is in once the SUBSCRIBE and the status that follow each CONNACK are acknowledged."""
 
     def __init__(self, fleet: Fleet, number: int, client_id: str) -> None:
-        super().__init__(client_id, fleet.device_listeners, fleet.retries, fleet.attempts, number)
+        super().__init__(client_id, fleet.listeners, fleet.retries, fleet.attempts, number)
         self.number = number
         self._fleet = fleet
         self._topic = f"{fleet.name}/{number}"
@@ -104,7 +103,6 @@ class Fleet:
         """`name` is the first level of the topics, and the prefix of the client ids; their numbers begin at `first`."""
         self.name = name
         self.listeners = listeners
-        self.device_listeners = replace(listeners, round_trip=variant.round_trip)
         self.requests = variant.requests
         self.retries = retries
         self.attempts = Attempts()

@@ -8,16 +8,11 @@ from bench.fleet.outcomes import PhaseOutcome, RunOutcome
 
 COMPARED_PHASES = ("arrival", "return")
 _TIMES_THE_PEER = 6.0
-_TIMES_THE_BEST_PACE = 1.3
-_SHARE_OF_RELEASE_CPU = {"arrival": 0.75, "return": 0.6}
 _BYSTANDER_P99_SECONDS = 1.0
 _BACKEND_WAIT_SECONDS = 2.0
 _DISRUPTIONS = ("kill", "restart", "rolling")
 """These end connections, and interrupt the bystander's path."""
-BROADCAST_PHASES = ("quiet", "broadcasts", "commands")
 FIRMWARE_PHASES = ("quiet", "chunks", "image", "queued-image")
-_BROADCAST_TIMES_THE_PEER = {"broadcasts": 2.0, "chunks": 3.0}
-_BROADCAST_SHARE_OF_RELEASE = {"broadcasts": 0.5, "commands": 0.75}
 _IMAGE_MIB = 30
 
 
@@ -35,48 +30,29 @@ def variant_figures(variant: str, ours: RunOutcome, peers: Mapping[str, RunOutco
         yield Figure(f"{variant}: {name}", count(ours), "", at_most(0), beside)
 
 
-def pace_figures(storm: RunOutcome, paced: Mapping[int, RunOutcome]) -> Iterator[Figure]:
-    """The storm's times, divided by those at the best pace at which all devices got in."""
+def paced_figures(ours: RunOutcome, others: Mapping[str, RunOutcome]) -> Iterator[Figure]:
+    """The stack's CPU for each device, where all got in."""
     for name in COMPARED_PHASES:
-        times = {pace: phase.seconds for pace, run in paced.items() if (phase := run.completed(name))}
-        phase = storm.completed(name)
-        ratio = phase.seconds / min(times.values()) if phase and times else None
-        note = ", ".join(
-            f"{pace}/s: " + (f"{times[pace]:.1f} s" if pace in times else "failed") for pace in paced
-        )
-        yield Figure(
-            f"{name} against the best fixed pace", ratio, "×", at_most(_TIMES_THE_BEST_PACE), note=note
-        )
+        title = f"paced, {name}: CPU per device"
+        if not (phase := ours.completed(name)):
+            yield Figure(title, None, "ms", note="devices were missing")
+            continue
+        theirs = {who: completed for who, run in others.items() if (completed := run.completed(name))}
+        is_too_fast = any(each.attempts.given_up for each in (phase, *theirs.values()))
+        note = "devices gave up, so the pace was too high" if is_too_fast else phase.cpu_text
+        beside = {who: each.total_cpu_ms for who, each in theirs.items()}
+        yield Figure(title, phase.total_cpu_ms, "ms", None, beside, note)
 
 
-def release_figures(commit: str, ours: RunOutcome, release: RunOutcome) -> Iterator[Figure]:
-    """The stack's CPU for each device, divided by a release's."""
-    for name, target in _SHARE_OF_RELEASE_CPU.items():
-        new, old = ours.completed(name), release.completed(name)
-        ratio, note = None, "devices were missing"
-        if new and old:
-            ratio = new.total_cpu_ms / old.total_cpu_ms
-            note = f"{new.total_cpu_ms:.2f} against {old.total_cpu_ms:.2f} ms"
-            if new.attempts.given_up or old.attempts.given_up:
-                note += "; devices gave up, so the pace was too high"
-        yield Figure(f"{name}: CPU per device against {commit}", ratio, "×", at_most(target), note=note)
-
-
-def broadcast_figures(title: str, ours: RunOutcome, others: Mapping[str, RunOutcome]) -> Iterator[Figure]:
-    """The phases after the quiet minute, in which the JVMs warm up, beside Mosquitto's and a release's."""
+def firmware_figures(ours: RunOutcome, others: Mapping[str, RunOutcome]) -> Iterator[Figure]:
+    """The phases after the quiet minute, in which the JVMs warm up."""
     for name, phase in list(ours.phases.items())[2:]:
         times = {who: completed.seconds for who, run in others.items() if (completed := run.completed(name))}
         yield Figure(f"{name}: all devices", phase.seconds, "s", None, times, phase.cpu_text)
-        for who, seconds in times.items():
-            if limit := (_BROADCAST_TIMES_THE_PEER if who == MOSQUITTO else _BROADCAST_SHARE_OF_RELEASE).get(
-                name
-            ):
-                yield Figure(f"{name}: against {who}", phase.seconds / seconds, "×", at_most(limit))
-        for kind, felt in (("clean", phase.bystander), ("persistent", phase.persistent_bystander)):
-            if felt is not None and name in _BROADCAST_TIMES_THE_PEER:
-                yield Figure(
-                    f"{name}: {kind} bystander's p99", felt.p99, "s", at_most(_BYSTANDER_P99_SECONDS)
-                )
+        if name == "chunks":
+            yield Figure(
+                f"{name}: bystander's p99", phase.bystander.p99, "s", at_most(_BYSTANDER_P99_SECONDS)
+            )
         if phase.written_mib is not None:
             yield Figure(
                 f"{name}: added to Kafka and the store", phase.written_mib, "MiB", at_most(_IMAGE_MIB)
@@ -84,7 +60,7 @@ def broadcast_figures(title: str, ours: RunOutcome, others: Mapping[str, RunOutc
     missing = (
         sum(phase.missing for phase in ours.phases.values()) + ours.lost_readings + (ours.lost_commands or 0)
     )
-    yield Figure(f"{title}: devices and messages missing", missing, "", at_most(0))
+    yield Figure("firmware: devices and messages missing", missing, "", at_most(0))
 
 
 def _phase_figures(

@@ -150,7 +150,7 @@ def _administrate(broker: StackBroker, folder: Path, growth: Growth) -> None:
 
     began_at = time.monotonic()
     with administration(broker.stack.kafka, TOPICS.prefix, folder / "admin") as admin:
-        admin.wait_for(None)
+        admin.wait_until_loaded()
         growth.tools["the console's load"] = time.monotonic() - began_at
         growth.tools |= {name: admin.seconds(*request) for name, request in _LISTS.items()}
         growth.mib["admin"] = resident_bytes(admin.pid) / (1 << 20)

@@ -1,14 +1,12 @@
-"""One network connection that carries MQTT packets, over TCP, TLS or WebSocket."""
+"""One network connection that carries MQTT packets, over TCP or TLS."""
 
 import asyncio
 import ssl
-from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import cached_property, partial
+from functools import cached_property
 
-from bench.fleet import websocket
 from bench.fleet.options import Transport
 from bench.load.client import Client
 from sluicemq.configuration.tls import client_context
@@ -29,8 +27,6 @@ class Listeners:
     authority: str | None = None
     """The CA's PEM file, for TLS."""
     needs_login: bool = False
-    round_trip: float = 0.0
-    """Seconds by which a client delays all that it receives, and its first bytes."""
 
     @cached_property
     def tls(self) -> ssl.SSLContext | None:
@@ -90,31 +86,6 @@ class Link(Client):
             self.write(data)
 
 
-class Distance(asyncio.Protocol):
-    """Passes a socket's events to a link one round trip later, in order."""
-
-    def __init__(self, link: Link, round_trip: float) -> None:
-        self._link = link
-        self._round_trip = round_trip
-        self._events: deque[Callable[[], None]] = deque()
-
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """TCP's handshake takes a round trip too."""
-        self._delay(partial(self._link.connection_made, transport))
-
-    def data_received(self, data: bytes) -> None:
-        """Delay it."""
-        self._delay(partial(self._link.data_received, data))
-
-    def connection_lost(self, exc: Exception | None) -> None:
-        """Delay it."""
-        self._delay(partial(self._link.connection_lost, exc))
-
-    def _delay(self, event: Callable[[], None]) -> None:
-        self._events.append(event)
-        asyncio.get_running_loop().call_later(self._round_trip, lambda: self._events.popleft()())
-
-
 class TlsHandshake:
     """A handshake whose ClientHello is ready.
 
@@ -170,39 +141,3 @@ class TlsLink(Link):
 
     def _begin(self) -> None:
         self._write(self._handshake.hello)
-
-
-class WebSocketLink(Link):
-    """A link that upgrades to WebSocket before its CONNECT."""
-
-    _is_upgraded = False
-    _unread = b""
-
-    def data_received(self, data: bytes) -> None:
-        """Read the answer to the upgrade, then frames."""
-        self._unread += data
-        if not self._is_upgraded:
-            answer, end, rest = self._unread.partition(b"\r\n\r\n")
-            if not end:
-                return
-            if not answer.startswith(b"HTTP/1.1 101"):
-                self.connection_lost(None)
-                return
-            self._is_upgraded = True
-            self._unread = rest
-            self.send(self._connect)
-        frames, self._unread = websocket.split(self._unread)
-        for opcode, payload in frames:
-            if opcode in (websocket.BINARY, websocket.CONTINUATION):
-                super().data_received(payload)
-            elif opcode == websocket.PING:
-                self._write(websocket.frame(payload, websocket.PONG))
-            elif opcode == websocket.CLOSE:
-                self.connection_lost(None)
-
-    def send(self, data: bytes) -> None:
-        """Send MQTT packets in one frame."""
-        self._write(websocket.frame(data))
-
-    def _begin(self) -> None:
-        self._write(websocket.UPGRADE)

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Literal
 
-Transport = Literal["tcp", "tls", "websocket"]
+Transport = Literal["tcp", "tls"]
 PasswordHash = Literal["bcrypt", "pbkdf2"]
 
 
@@ -16,10 +16,6 @@ class Variant:
     transport: Transport = "tcp"
     hashing: PasswordHash | None = None
     """How SluiceMQ stores the passwords; None for anonymous devices."""
-    edges: int = 0
-    """If there are any, all clients connect to them."""
-    round_trip: float = 0.0
-    """Seconds between a device and the broker. The backend and the bystander are near."""
     requests: int = 1
     """How many SUBSCRIBEs, and how many retained states, follow each CONNACK."""
     most_devices: int | None = None
@@ -31,9 +27,6 @@ VARIANTS = {
     "impatient": Variant(patience=5.0),
     "tls": Variant(transport="tls", hashing="bcrypt"),
     "tls-pbkdf2": Variant(transport="tls", hashing="pbkdf2"),
-    "websocket": Variant(transport="websocket"),
-    "edges": Variant(edges=2),
-    "distant": Variant(transport="tls", round_trip=0.4),
     "busy": Variant(requests=10, most_devices=1_000),
 }
 PHASES = (
@@ -48,7 +41,7 @@ PHASES = (
     "restart",
     "rolling",
 )
-COMPARISONS = ("pace", "release", "broadcasts", "firmware", "stored-firmware")
+COMPARISONS = ("paced", "firmware", "stored-firmware")
 
 
 @dataclass(frozen=True)
@@ -63,14 +56,8 @@ class FleetOptions:
     has_peer: bool = True
     limit: float = 600.0
     """Seconds after which a phase ends, although devices are missing."""
-    paces: tuple[int, ...] = (200, 300, 450)
-    """Devices a second, for the comparison `pace`."""
-    release: str = "00262d46"
-    """The commit for the comparison `release`."""
-    broadcast_release: str = "61346aa5"
-    """The same for `broadcasts`: the last release without lists of recipients."""
-    release_pace: int = 100
-    """Devices a second; the release must be able to follow."""
+    pace: int = 100
+    """Devices a second in the comparison `paced`; the broker must be able to follow."""
     stored: tuple[int, ...] = (15_000, 100_000, 1_000_000)
     """The numbers of devices in the runs of `fleet-growth`. `stored-firmware` takes the largest."""
 
@@ -85,11 +72,3 @@ def chosen(text: str, known: tuple[str, ...]) -> tuple[str, ...]:
     if unknown := [name for name in names if name not in known]:
         raise ValueError(f"unknown name {unknown[0]!r}: choose from {', '.join(known)}, all or none")
     return names
-
-
-def paces_in(text: str) -> tuple[int, ...]:
-    """The numbers in a list that commas separate; raises `ValueError` unless all are positive integers."""
-    words = text.split(",")
-    if not all(word.isdecimal() and int(word) for word in words):
-        raise ValueError(f"{text!r} is not a list of paces: give devices a second, such as 200,300")
-    return tuple(map(int, words))

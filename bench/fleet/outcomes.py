@@ -28,7 +28,6 @@ class PhaseOutcome:
     """Devices that are in, but whose retained status stays `offline` or absent; None if it was not checked."""
     backend_wait: float | None = None
     """A preferred backend's longest wait for its CONNACK, in seconds; None if it was not measured."""
-    persistent_bystander: Experience | None = None
     written_mib: float | None = None
     """What the phase has added to Kafka and the store."""
 
@@ -66,8 +65,6 @@ class PhaseOutcome:
         """Everything in one line."""
         statuses = "" if self.wrong_statuses is None else f", {self.wrong_statuses:,} statuses offline"
         more = "" if self.backend_wait is None else f" | a backend waited up to {self.backend_wait:.1f} s"
-        if felt := self.persistent_bystander:
-            more += f" | persistent bystander p50/p99/max {felt.p50:.2f}/{felt.p99:.2f}/{felt.longest:.2f} s"
         if self.written_mib is not None:
             more += f" | {self.written_mib:,.1f} MiB written"
         return (

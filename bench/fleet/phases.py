@@ -4,7 +4,7 @@ import asyncio
 import gc
 import time
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import closing, nullcontext
+from contextlib import closing
 from dataclasses import astuple, dataclass, replace
 
 from bench.fleet import backend, bystander, statuses
@@ -49,9 +49,7 @@ class Schedule:
     checks_statuses: bool = True
     """That reads the statuses of all devices of the fleet's name."""
     variant: Variant = VARIANTS["plain"]
-    """For the devices' distance and requests."""
-    has_persistent_bystander: bool = False
-    """Beside the one with clean sessions."""
+    """For the devices' requests."""
 
     @property
     def warm_up_devices(self) -> int:
@@ -77,11 +75,7 @@ async def run_phases(broker: FleetBroker, schedule: Schedule, on_line: Callable[
         LoadError: The bystander or the backend could not connect to the idle broker.
     """
     retries, outcome = Retries(schedule.patience), RunOutcome()
-    second = running_bystander(broker.listeners, is_persistent=True)
-    async with (
-        running_bystander(broker.listeners) as pair,
-        second if schedule.has_persistent_bystander else nullcontext() as persistent_pair,
-    ):
+    async with running_bystander(broker.listeners) as pair:
         with closing(Fleet(_WARM_UP_FLEET, schedule.warm_up_devices, broker.listeners, retries)) as others:
             others.arrive_at(_WARM_UP_PACE)
             await until(lambda: not others.missing, schedule.limit)
@@ -94,7 +88,7 @@ async def run_phases(broker: FleetBroker, schedule: Schedule, on_line: Callable[
             try:
                 if not await until(lambda: application.is_subscribed, _SECONDS_TO_CONNECT):
                     raise LoadError("the backend could not subscribe: see the broker's logs")
-                phases = _Phases(broker, schedule, fleet, application, pair, persistent_pair)
+                phases = _Phases(broker, schedule, fleet, application, pair)
                 for name in dict.fromkeys(("arrival", *schedule.phases)):
                     if name in phases.by_name:
                         outcome.phases[name] = phase = await phases.run(name)
@@ -117,14 +111,12 @@ class _Phases:
         fleet: Fleet,
         application: Backend,
         pair: Bystander,
-        persistent_pair: Bystander | None,
     ) -> None:
         self._broker = broker
         self._schedule = schedule
         self._fleet = fleet
         self._backend = application
         self._bystander = pair
-        self._persistent_bystander = persistent_pair
         self.by_name: dict[str, Callable[[], Awaitable[PhaseOutcome]]] = {
             "arrival": self._arrive_beside_visitor,
             "quiet": lambda: self._measure(lambda: asyncio.sleep(schedule.quiet_seconds, ())),
@@ -219,8 +211,6 @@ class _Phases:
         """Run `begin`, which returns the keys of the messages that every device must get, and wait for the fleet."""
         fleet, size = self._fleet, self._schedule.devices
         await self._bystander.experience()
-        if second := self._persistent_bystander:
-            await second.experience()
         cpu, before = ComponentCpu(self._broker.processes), astuple(fleet.attempts)
         began_at, own_cpu = time.monotonic(), time.process_time()
         beginning = asyncio.ensure_future(begin())
@@ -242,5 +232,4 @@ class _Phases:
             generator_cpu_ms=(time.process_time() - own_cpu) * 1e3 / size,
             cpu_ms={name: seconds * 1e3 / size for name, seconds in cpu.seconds().items()},
             bystander=await self._bystander.experience(),
-            persistent_bystander=await second.experience() if second else None,
         )

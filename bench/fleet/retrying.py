@@ -5,7 +5,7 @@ import random
 from abc import ABC, abstractmethod
 from dataclasses import dataclass
 
-from bench.fleet.links import HOST, Distance, Link, Listeners, TlsHandshake, TlsLink, WebSocketLink
+from bench.fleet.links import HOST, Link, Listeners, TlsHandshake, TlsLink
 from bench.fleet.passwords import password_of
 from bench.load import packets
 
@@ -112,16 +112,14 @@ class RetryingClient(ABC):
                 self._handshake = TlsHandshake(context)
             self._link = TlsLink(self._handshake, *arguments)
         else:
-            self._link = (WebSocketLink if self._listeners.transport == "websocket" else Link)(*arguments)
+            self._link = Link(*arguments)
         self._timer = self._loop.call_later(self._retries.patience, self._give_up)
         self._opening = self._loop.create_task(self._open(self._link))
 
     async def _open(self, link: Link) -> None:
         port = random.choice(self._listeners.ports)  # noqa: S311 - not a secret  # nosec B311
-        round_trip = self._listeners.round_trip
-        protocol = Distance(link, round_trip) if round_trip else link
         try:
-            await self._loop.create_connection(lambda: protocol, HOST, port, local_addr=self._source)
+            await self._loop.create_connection(lambda: link, HOST, port, local_addr=self._source)
         except OSError:
             link.connection_lost(None)
 

@@ -1,4 +1,4 @@
-"""Clients that wait for answers: calls with a reply topic each, and CONNECTs one at a time."""
+"""Clients that wait for answers: calls with a reply topic each, and CONNECTs and SUBSCRIBEs one at a time."""
 
 import asyncio
 import itertools
@@ -6,7 +6,7 @@ import os
 import time
 
 from bench.load import packets
-from bench.load.client import answering_client, forget_session
+from bench.load.client import answering_client, forget_session, open_client
 from bench.load.process import Measured
 from bench.statistics import median
 from edge.mqtt.protocol import MAXIMUM_PACKET_ID
@@ -51,4 +51,16 @@ async def lone_connects(host: str, ports: tuple[int, ...], seconds: float) -> Me
         client = await answering_client(host, ports[0], os.urandom(6).hex())
         latencies.append(time.perf_counter() - began_at)
         client.close()
+    return {"p50": median(latencies), "missing": 0}
+
+
+async def lone_subscribes(host: str, ports: tuple[int, ...], seconds: float) -> Measured:
+    """A clean session subscribes to a new filter when it has the SUBACK of the one before."""
+    name = os.urandom(6).hex()
+    client = await open_client(host, ports[0], name)
+    deadline, latencies = time.perf_counter() + seconds, list[float]()
+    while (began_at := time.perf_counter()) < deadline:
+        await client.subscribed(f"{name}/{len(latencies)}", qos=1)
+        latencies.append(time.perf_counter() - began_at)
+    client.close()
     return {"p50": median(latencies), "missing": 0}

@@ -2,43 +2,26 @@
 
 import asyncio
 import os
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from bench.load import packets
 from bench.load.client import Client
-from bench.load.process import Measured, main
-from bench.load.recording import record
 
 
 @dataclass(frozen=True)
 class IngestLoad:
-    """The generator's arguments."""
+    """Where and how the publishers send."""
 
     host: str
     port: int
-    seconds: float
-    watch: dict[str, int] = field(default_factory=dict)
-    """Processes whose CPU seconds to measure."""
     connections: int = 8
     window: int = 1_000
     """Unacknowledged messages of each publisher."""
     payload: int = 256
-    warm_up: float = 1.5
-    topics: int = 1
-    """Topics per publisher, used round-robin."""
-    user_name: str | None = None
-    """All publishers share these credentials."""
-    password: str | None = None
-
-
-def topics_of(load: IngestLoad, number: int) -> list[str]:
-    """The topics of one publisher."""
-    own = f"bench/ingest/{number}"
-    return [own] if load.topics == 1 else [f"{own}/{place}" for place in range(load.topics)]
 
 
 class Publisher:
-    """One connection that publishes to a few topics, like a device. Acknowledgements arrive in order.
+    """One connection that publishes to its own topic, like a device. Acknowledgements arrive in order.
 
     The window is two pre-encoded bursts. Once the older one is fully acknowledged, its packet identifiers are free and
     it is sent again.
@@ -48,9 +31,8 @@ class Publisher:
         self.acknowledged = 0
         self._half = load.window // 2
         payload = bytes(load.payload)
-        topics = topics_of(load, number)
         window = [
-            packets.publish(topics[identifier % len(topics)], payload, identifier)
+            packets.publish(f"bench/ingest/{number}", payload, identifier)
             for identifier in range(1, 2 * self._half + 1)
         ]
         self._bursts = [b"".join(window[: self._half]), b"".join(window[self._half :])]
@@ -65,10 +47,7 @@ class Publisher:
         """Connect."""
         loop = asyncio.get_running_loop()
         _, client = await loop.create_connection(lambda: Client(self._count), load.host, load.port)
-        login = (load.user_name, load.password or "") if load.user_name else None
-        await client.log_in(
-            packets.connect(f"ingest-{os.getpid()}-{load.user_name or ''}-{number}", login=login)
-        )
+        await client.connected(f"ingest-{os.getpid()}-{number}")
         self._client = client
         self._client.hand_over()
 
@@ -117,25 +96,3 @@ async def connected_publishers(load: IngestLoad) -> list[Publisher]:
     for number, publisher in enumerate(publishers):
         await publisher.start(load, number)
     return publishers
-
-
-async def measure(load: IngestLoad) -> Measured:
-    """Publish for the given time."""
-    publishers = await connected_publishers(load)
-    for publisher in publishers:
-        publisher.begin()
-    await asyncio.sleep(load.warm_up)
-    measured = await record(
-        load.watch, lambda: sum(publisher.acknowledged for publisher in publishers), load.seconds
-    )
-    for publisher in publishers:
-        publisher.stop()
-    await asyncio.sleep(0.5)  # let the in-flight messages complete before disconnecting
-    for publisher in publishers:
-        publisher.close()
-    await asyncio.sleep(0.1)
-    return measured
-
-
-if __name__ == "__main__":
-    main(IngestLoad, measure)

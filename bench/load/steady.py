@@ -2,33 +2,83 @@
 
 import asyncio
 import itertools
+import struct
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing
 
 from bench.load import packets
 from bench.load.client import Client, open_client
-from bench.load.latency import LatencyLoad, Receiver, topic_of
 from bench.statistics import Sample
+
+RATE = 200
+"""Messages a second."""
+TOPICS = 16
+"""Enough to cover all partitions."""
+PAYLOAD = 256
+_STAMP = struct.Struct(">Q")
+
+
+class Receiver:
+    """Parses the subscriber's input: fixed-size frames whose payload starts with a sequence number."""
+
+    def __init__(self) -> None:
+        self._frame = len(packets.publish(topic_of(0), bytes(PAYLOAD)))
+        self._identifier = self._frame - PAYLOAD - 2
+        self._rest = b""
+        self.arrived: dict[int, int] = {}
+        """Number → nanoseconds of the monotonic clock."""
+        self.repeated = 0
+        self.disordered = 0
+        self.newest: dict[int, int] = {}
+        self.client: Client | None = None
+
+    def take(self, data: memoryview) -> None:
+        """Parse received bytes and acknowledge each message."""
+        now = time.monotonic_ns()
+        whole = self._rest + bytes(data)
+        frame, identifier = self._frame, self._identifier
+        acknowledgements = b""
+        end = len(whole) - len(whole) % frame
+        for start in range(0, end, frame):
+            place = start + identifier
+            acknowledgements += b"\x40\x02" + whole[place : place + 2]
+            self._note(_STAMP.unpack_from(whole, place + 2)[0], now)
+        self._rest = whole[end:]
+        if self.client and acknowledgements:
+            self.client.write(acknowledgements)
+
+    def _note(self, number: int, now: int) -> None:
+        if number in self.arrived:
+            self.repeated += 1
+            return
+        topic = number % TOPICS
+        if number < self.newest.get(topic, -1):
+            self.disordered += 1
+        self.newest[topic] = number
+        self.arrived[number] = now
+
+
+def topic_of(number: int) -> str:
+    """The topic of a message; all are of one length."""
+    return f"bench/latency/{number:04d}"
 
 
 class SteadyTraffic:
-    """Numbered messages, and when each was due and arrived. The load's durations are not used."""
+    """Numbered messages, and when each was due and arrived."""
 
-    def __init__(self, load: LatencyLoad) -> None:
-        self._load = load
-        self.receiver = Receiver(load)
+    def __init__(self, host: str, port: int) -> None:
+        self._address = host, port
+        self.receiver = Receiver()
         self.due_at: list[float] = []
 
     @asynccontextmanager
     async def flowing(self) -> AsyncIterator[None]:
         """Publish until the block ends, then wait for the last messages."""
-        load, receiver = self._load, self.receiver
+        receiver = self.receiver
         with (
-            closing(
-                await open_client(load.host, load.subscribe_port, "steady-sub", receiver.take)
-            ) as subscriber,
-            closing(await open_client(load.host, load.publish_port, "steady-pub")) as publisher,
+            closing(await open_client(*self._address, "steady-sub", receiver.take)) as subscriber,
+            closing(await open_client(*self._address, "steady-pub")) as publisher,
         ):
             await subscriber.subscribed("bench/latency/+", 1)
             receiver.client = subscriber
@@ -43,7 +93,7 @@ class SteadyTraffic:
 
     async def caught_up(self, seconds: float = 180.0) -> None:
         """Wait until each topic has delivered the last message sent so far, or a later one, or the time is up."""
-        first = max(0, len(self.due_at) - self._load.topics)
+        first = max(0, len(self.due_at) - TOPICS)
         topics, deadline = len(self.due_at) - first, time.monotonic() + seconds
         while time.monotonic() < deadline:
             if sum(number >= first for number in self.receiver.newest.values()) >= topics:
@@ -65,10 +115,10 @@ class SteadyTraffic:
         return {"lost": lost, "duplicated": receiver.repeated, "reordered": receiver.disordered}
 
     async def _publish(self, publisher: Client) -> None:
-        load, began_at = self._load, time.monotonic()
+        began_at = time.monotonic()
         for number in itertools.count():
-            due_at = began_at + number / load.rate
+            due_at = began_at + number / RATE
             await asyncio.sleep(due_at - time.monotonic())
             self.due_at.append(due_at)
-            payload = number.to_bytes(8).ljust(load.payload, b"\0")
-            publisher.write(packets.publish(topic_of(number % load.topics), payload, number % 65_535 + 1))
+            payload = _STAMP.pack(number).ljust(PAYLOAD, b"\0")
+            publisher.write(packets.publish(topic_of(number % TOPICS), payload, number % 65_535 + 1))

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from bench.statistics import Sample, around, inside, median, percentile, spread
+from bench.statistics import Sample, around, median, percentile
 
 FINITE = st.lists(st.floats(min_value=0, max_value=1e6), min_size=1)
 
@@ -68,17 +68,3 @@ def test_a_rollover_is_the_longest_latency_around_its_commit() -> None:
 
 def test_a_partly_observed_rollover_is_ignored() -> None:
     assert around(run_with_pauses(), [0.5, 58.0, 200.0], before=1.5, after=3.0) == []
-
-
-def test_inside_excludes_samples_near_commits() -> None:
-    latencies = inside(run_with_pauses(20.0), [20.3], before=1.5, after=3.0)
-    assert set(latencies) == {0.002}
-    assert len(latencies) == 600 - 46  # both ends of the window belong to it
-
-
-def test_a_pause_without_a_commit_is_charged_to_the_batch() -> None:
-    assert max(inside(run_with_pauses(20.0), [40.0], before=1.5, after=3.0)) == pytest.approx(1.0)
-
-
-def test_spread_is_the_interquartile_range() -> None:
-    assert spread([5.0, -1.0, 2.0, 1.0]) == "half of 4 turns between -1.0 and 2.0"

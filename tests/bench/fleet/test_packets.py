@@ -2,7 +2,6 @@
 
 import pytest
 
-from bench.fleet import websocket
 from bench.load import packets
 from edge.mqtt.packets import Connect, Publish, Subscribe, Subscription, Unsubscribe
 from edge.mqtt.protocol import ProtocolVersion
@@ -42,14 +41,3 @@ def test_publishes_are_read_back_and_acknowledged(piece):
     assert data == b"".join(write_packet(Publish("t", payload, 1, packet_id=258), V4) for payload in payloads)
     read = [packets.read_publish(*packet) for packet in split_in_pieces(packets.split, data, piece)]
     assert read == [(b"t", payload, b"\x40\x02\x01\x02") for payload in payloads]
-
-
-@pytest.mark.parametrize("piece", [1, 7, 1_000_000])
-def test_frames_of_every_length_are_split(piece):
-    def as_from_a_server(payload):
-        header = websocket.frame(payload)[: -len(payload) - 4]
-        return bytes([header[0], header[1] & 0x7F]) + header[2:] + payload
-
-    payloads = [b"x" * size for size in SIZES]
-    found = split_in_pieces(websocket.split, b"".join(map(as_from_a_server, payloads)), piece)
-    assert found == [(websocket.BINARY, payload) for payload in payloads]

@@ -24,7 +24,7 @@ def run(folder, variant, schedule, on_line=print):
         broker.stop()
 
 
-@pytest.mark.parametrize("variant", ["plain", "tls", "websocket"])
+@pytest.mark.parametrize("variant", ["plain", "tls"])
 def test_all_devices_get_in_and_get_their_messages(tmp_path, monkeypatch, variant):
     monkeypatch.setattr(phases, "_AWAY_SECONDS", 0)
     outcome = run(tmp_path, variant, Schedule(20, ["broadcasts", "queued", "kill"], 30, pace=200))

@@ -1,24 +1,18 @@
-"""Ingest publishers use the configured topics and credentials."""
+"""Ingest publishers keep their windows full."""
 
 import asyncio
 from dataclasses import replace
 
-from bench.load.ingest import IngestLoad, Publisher, topics_of
+from bench.load.ingest import IngestLoad, Publisher
 from edge.mqtt.events import ConnectReceived, PublishReceived
-from edge.mqtt.packets import Connect, Publish
+from edge.mqtt.packets import Publish
 from edge.mqtt.server import ServerConnection, ServerLimits
 from edge.mqtt.states import State
 
-LOAD = IngestLoad("127.0.0.1", 0, 1.0, window=20, payload=8)
-
-
-def test_topic_names_per_publisher() -> None:
-    assert topics_of(LOAD, 3) == ["bench/ingest/3"]
-    assert topics_of(replace(LOAD, topics=2), 3) == ["bench/ingest/3/0", "bench/ingest/3/1"]
+LOAD = IngestLoad("127.0.0.1", 0, window=20, payload=8)
 
 
 async def test_a_publisher_refills_its_window_when_half_is_acknowledged() -> None:
-    connects: list[Connect] = []
     publishes: list[Publish] = []
     is_all_there, is_closed = asyncio.Event(), asyncio.Event()
     wanted = [60]
@@ -29,7 +23,6 @@ async def test_a_publisher_refills_its_window_when_half_is_acknowledged() -> Non
             server.receive_data(data, 0.0)
             for event in server.events_received():
                 if isinstance(event, ConnectReceived):
-                    connects.append(event.packet)
                     server.accept()
                 elif isinstance(event, PublishReceived):
                     publishes.append(event.packet)
@@ -43,7 +36,7 @@ async def test_a_publisher_refills_its_window_when_half_is_acknowledged() -> Non
 
     async with await asyncio.start_server(serve, "127.0.0.1", 0) as listening:
         port = listening.sockets[0].getsockname()[1]
-        load = replace(LOAD, port=port, topics=4, user_name="u", password="p")
+        load = replace(LOAD, port=port)
         publisher = Publisher(load, 0)
         await publisher.start(load, 0)
         publisher.begin()
@@ -60,6 +53,4 @@ async def test_a_publisher_refills_its_window_when_half_is_acknowledged() -> Non
         publisher.close()
         await asyncio.wait_for(is_closed.wait(), 60)
     assert publisher.acknowledged == len(publishes)
-    assert (connects[0].user_name, connects[0].password) == ("u", b"p")
-    assert {packet.topic for packet in publishes} == set(topics_of(load, 0))
     assert {packet.packet_id for packet in publishes} == set(range(1, 21))

@@ -7,7 +7,7 @@ from rich.console import Console
 from bench.figures import Figure, Result, at_least
 from bench.report.tables import markdown, peer_value, peers_of, terminal_table, value, verdict
 
-FAST = Figure("rate", 50_000.0, "msg/s", at_least(40_000), {"mosquitto": 200_000.0, "amqtt": None})
+FAST = Figure("rate", 50_000.0, "msg/s", at_least(40_000), {"mosquitto": 200_000.0, "nats": None})
 SLOW = Figure("rate", 30_000.0, "msg/s", at_least(40_000))
 PLAIN = Figure("cpu", 12.5, "µs", peers={"other": 25.0}, note="of the gateway")
 
@@ -21,9 +21,9 @@ def test_values_and_ratios() -> None:
     assert value(FAST) == "50,000 msg/s"
     assert value(Figure("lost", 0.0, "")) == "0"
     assert peer_value(FAST, "mosquitto") == "200,000 (0.25×)"
-    assert peer_value(FAST, "amqtt") == "not installed"
+    assert peer_value(FAST, "nats") == "not installed"
     assert peer_value(FAST, "other") == ""
-    assert peers_of([FAST, SLOW, PLAIN]) == ["mosquitto", "amqtt", "other"]
+    assert peers_of([FAST, SLOW, PLAIN]) == ["mosquitto", "nats", "other"]
 
 
 def test_a_ratio_s_range_compares_each_round_with_the_peer_s_same_round():

@@ -7,8 +7,8 @@ from functools import partial
 from types import SimpleNamespace
 
 import pytest
+from websockets.frames import Frame, Opcode
 
-from bench.fleet import websocket
 from edge.gateway.access.admitted import Admitted
 from edge.gateway.access.authenticator import Authenticator, Entry
 from edge.gateway.admission import admission, limit, waiting_list
@@ -304,7 +304,7 @@ async def test_preferred_clients_pass_the_queue(preferred):
         await node.fill()
         reader, writer = await node.send(request(), node.listeners.websocket, "127.0.0.9")
         await within(reader.readuntil(b"\r\n\r\n"))
-        writer.write(websocket.frame(hello("backend")))
+        writer.write(Frame(Opcode.BINARY, hello("backend")).serialize(mask=True))
         await eventually(lambda: node.started[PLACES:] == ["backend"], "only the backend has started")
 
 
