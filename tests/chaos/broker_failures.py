@@ -8,7 +8,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 
-from bench.secured_kafka import BROKERS, SecuredKafka
 from edge.client import Client
 from edge.mqtt.packets import Connect
 from tests.chaos.deployment import Deployment
@@ -19,6 +18,7 @@ from tests.chaos.recovery import Delivery, Exchange, measure_recovery
 from tests.chaos.run import Chaos, Outcome
 from tests.chaos.timeline import Timeline
 from tests.chaos.verdict import Guarantee
+from tests.secured_kafka import BROKERS, SecuredKafka
 
 BrokerFault = tuple[int, str, float]
 """The broker, the kind of fault, and the seconds for which the broker is unavailable."""

@@ -16,8 +16,6 @@ from rich.console import Console
 from admin.errors import AdminError
 from admin.stack.embedded import StackOptions, embedded_stack
 from bench.load.connections import allow_files
-from bench.secured_kafka import secured_kafka
-from bench.zookeeper import running_zookeeper
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from tests.chaos.backup import restore_backup
 from tests.chaos.broker_failures import BrokerFailures
@@ -37,6 +35,8 @@ from tests.chaos.report import (
 from tests.chaos.run import Chaos, Outcome
 from tests.chaos.timeline import Timeline
 from tests.chaos.verdict import judge
+from tests.secured_kafka import secured_kafka
+from tests.zookeeper import running_zookeeper
 
 BATCH_SECONDS = 20
 """The router's rollover interval: short, so that faults coincide with rollovers."""

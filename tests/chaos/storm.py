@@ -4,10 +4,10 @@ from collections.abc import Iterator
 
 from admin.errors import AdminError
 from bench.fleet.links import Listeners
-from bench.fleet.storm import Storm, run_storm
 from bench.load.process import LoadError
 from tests.chaos.context import RunContext
 from tests.chaos.faults import Injection
+from tests.chaos.fleet_storm import Storm, run_storm
 from tests.chaos.history import CLOSED, GIVEN_UP, NEVER, Connection, History
 from tests.chaos.verdict.health import IN_TRANSIT
 

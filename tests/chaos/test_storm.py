@@ -8,10 +8,10 @@ import pytest
 
 from bench.fleet.bystander import Experience
 from bench.fleet.retrying import Attempts
-from bench.fleet.storm import StormOutcome
 from tests.chaos import injector, storm
 from tests.chaos.context import RunContext
 from tests.chaos.deployment import Deployment
+from tests.chaos.fleet_storm import StormOutcome
 from tests.chaos.history import CLOSED, DROPPED, GIVEN_UP, Connection, History, Node, Session
 from tests.chaos.injector import Injector
 from tests.chaos.plan import Options

@@ -6,8 +6,8 @@ import pytest
 
 from admin.stack.ports import free_ports
 from bench.certificates import CLIENT
-from bench.secured_kafka import BROKERS, secured_kafka
 from tests.cluster.identity_provider import AUDIENCE, IdentityProvider
+from tests.secured_kafka import BROKERS, secured_kafka
 
 _OAUTH = "org.apache.kafka.common.security.oauthbearer"
 

@@ -8,7 +8,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import jwt
 from cryptography.hazmat.primitives.asymmetric import rsa
 
-from bench.secured_kafka import ADMIN
+from tests.secured_kafka import ADMIN
 
 CLIENT_ID, CLIENT_SECRET, AUDIENCE = "gateway", "d41f0c77aa5e", "kafka"
 

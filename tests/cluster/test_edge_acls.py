@@ -14,7 +14,6 @@ from confluent_kafka.admin import (
 from typer.testing import CliRunner
 
 from admin.cli.main import app
-from bench.secured_kafka import ADMIN
 from edge.mqtt.packets import PubAck, Publish
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.kafka_config.errors import KafkaAccessError, KafkaNotReadyError
@@ -28,6 +27,7 @@ from tests.edge.gateway.delivery.applications.test_on_kafka import TOPIC, applic
 from tests.edge.gateway.delivery.devices.client import message_headers
 from tests.live.peers import eventually
 from tests.nodes import Cluster, start
+from tests.secured_kafka import ADMIN
 
 __all__ = ["start"]
 

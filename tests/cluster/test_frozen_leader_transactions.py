@@ -7,10 +7,10 @@ import time
 import pytest
 from confluent_kafka.admin import ConfigResource
 
-from bench.secured_kafka import BROKERS, secured_kafka
 from sluicemq.kafka_io import KafkaException, NewTopic, TopicPartition
 from sluicemq.kafka_io.admin.python_admin import new_python_admin
 from sluicemq.kafka_io.clients import new_admin, new_consumer, new_transactional_producer
+from tests.secured_kafka import BROKERS, secured_kafka
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 

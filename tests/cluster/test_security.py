@@ -8,7 +8,6 @@ from confluent_kafka.admin import AclOperation
 
 import sluicemq.spark as mqtt
 from bench.certificates import write_certificates
-from bench.secured_kafka import ADMIN, USER
 from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
 from sluicemq.kafka_config.errors import KafkaAccessError
 from sluicemq.kafka_config.spark import spark_options
@@ -19,6 +18,7 @@ from sluicemq.kafka_io.clients import new_admin
 from sluicemq.kafka_io.preflight import check_access
 from sluicemq.kafka_io.topics import create_topics
 from tests.cluster.identity_provider import CLIENT_ID, CLIENT_SECRET
+from tests.secured_kafka import ADMIN, USER
 from tests.sluicemq.kafka_io.stores import write_pkcs12_stores
 from tests.spark_session import spark_session
 

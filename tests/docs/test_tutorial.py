@@ -15,7 +15,7 @@ import pytest
 from admin.stack import gateway, sink, valkey
 from admin.stack.ports import free_ports
 from admin.stack.supervisor import Part, Supervisor
-from bench.secured_kafka import secured_kafka
+from tests.secured_kafka import secured_kafka
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 

@@ -16,9 +16,9 @@ from gmqtt.mqtt.constants import MQTTv50, MQTTv311
 from paho.mqtt.enums import CallbackAPIVersion
 
 from admin.stack.gateway import MqttAddress
-from bench.packages import AMQTT, installed
 from tests.live.conftest import Connecting
 from tests.live.peers import TIMEOUT, within
+from tests.packages import AMQTT, installed
 
 pytestmark = [pytest.mark.integration, pytest.mark.only_real("foreign clients")]
 

@@ -10,8 +10,8 @@ from email import message_from_bytes
 import pytest
 
 from admin.stack import wheel
-from bench.packages import installed
 from sluicemq.contracts.kafka_topics import KafkaTopics
+from tests.packages import installed
 from tests.packaging.installation import Installation
 from tests.routing.broker import Broker
 from tests.sluicemq.spark.messages import inbox

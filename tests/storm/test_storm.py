@@ -12,9 +12,9 @@ import uvloop
 from admin.stack.embedded import StackOptions
 from bench.fleet.links import Listeners
 from bench.fleet.retrying import Retries
-from bench.fleet.storm import Storm, run_storm
 from bench.load.connections import allow_files
 from bench.load.process import ROOT
+from tests.chaos.fleet_storm import Storm, run_storm
 from tests.sizes.load import Load, check_memory
 from tests.stacks import disposable_stack
 

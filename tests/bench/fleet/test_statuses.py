@@ -10,9 +10,9 @@ from bench.fleet.devices import Fleet
 from bench.fleet.links import HOST, Listeners
 from bench.fleet.retrying import Retries
 from bench.fleet.statuses import StatusWatcher, wrong_statuses
-from bench.fleet.storm import Storm, run_storm
 from bench.fleet.waiting import until
 from bench.load import packets
+from tests.chaos.fleet_storm import Storm, run_storm
 
 pytestmark = pytest.mark.integration
 

@@ -4,7 +4,7 @@ import functools
 import importlib
 import sys
 
-from bench.packages import installed
+from tests.packages import installed
 
 
 @functools.cache

@@ -10,7 +10,7 @@ import pytest
 
 from admin.stack.jars import SPARK_VERSION
 from admin.stack.reaper import Reaper
-from bench.packages import installed
+from tests.packages import installed
 from tests.sluicemq.spark.platforms import CONNECT_VARIABLE, OLDEST
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(1_500)]
