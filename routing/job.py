@@ -211,16 +211,10 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
     )
 
 
-def load_hooks(spark: SparkSession, settings: Settings) -> Hooks | None:
-    """Load and validate the hooks once, if any are configured; raises `HooksError`."""
-    file = watch_hooks(spark, settings)
-    return file.for_plan(QueryPlan()) if file else None
-
-
 def watch_hooks(
     spark: SparkSession, settings: Settings, failures: FailureLog | None = None
 ) -> HooksFile | None:
-    """Like `load_hooks`, but follow edits of the file, and report to `failures`."""
+    """Load and validate the hooks, if any; follow edits of the file, and report to `failures`. Raises `HooksError`."""
 
     def validate(configuration: HooksConfiguration) -> None:
         if any(lookup.format == MqttRoutes.name() for lookup in configuration.lookups):

@@ -101,7 +101,6 @@ def list_entities(
         notify("Kafka and the database differ: run `sluicemq share reconcile`.")
 
 
-@app.command("mend", hidden=True)  # the released name
 @app.command()
 def reconcile(
     kafka: KafkaServers = None,

@@ -15,12 +15,10 @@ from sluicemq.kafka_io import Kafka, KafkaException
 from sluicemq.kafka_io.admin.inspection import Group, Inspector
 from sluicemq.kafka_io.offsets import Offsets, Partition
 
-__all__ = ["Group", "KafkaObserver", "Place"]
+__all__ = ["Group", "KafkaObserver"]
 
 _PAUSE_SECONDS = 2.0
 """After a failed connection attempt, queries fail at once for this long."""
-
-Place = Partition
 
 
 @dataclass
@@ -57,7 +55,7 @@ class KafkaObserver:
         with self._connected() as inspector:
             return inspector.sizes(partitions)
 
-    def bounds(self, places: Iterable[Place]) -> dict[Place, tuple[int, int]]:
+    def bounds(self, places: Iterable[Partition]) -> dict[Partition, tuple[int, int]]:
         """The start and end offsets of partitions."""
         wanted = set(places)
         with self._connected():
@@ -65,7 +63,7 @@ class KafkaObserver:
             ends = self._offsets.ends_of(wanted)
         return {place: (starts[place], end) for place, end in ends.items()}
 
-    def ends(self, places: Iterable[Place]) -> dict[Place, int]:
+    def ends(self, places: Iterable[Partition]) -> dict[Partition, int]:
         """The end offsets of partitions."""
         if not (wanted := set(places)):
             return {}

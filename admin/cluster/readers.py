@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
-from admin.cluster.kafka import Group, KafkaObserver, Place
+from admin.cluster.kafka import Group, KafkaObserver
 from admin.cluster.overview import UNKNOWN, router_state, summary
 from admin.cluster.sinks import Sinks
 from admin.cluster.states import ALIVE, StateView
@@ -17,6 +17,7 @@ from sluicemq.contracts.consumer_groups import (
 )
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.session_census import Census
+from sluicemq.kafka_io.offsets import Partition
 
 ROUTER = "router"
 
@@ -106,7 +107,7 @@ class Readers:
 
     def _partitions_read(
         self, groups: Iterable[Group], partitions: Mapping[str, int], names: Collection[str]
-    ) -> set[Place]:
+    ) -> set[Partition]:
         places = {place for group in groups for place in group.offsets}
         topics = {topic for name, topic in self._sinks.names().items() if name in names}
         topics |= {self._names.publishes} if ROUTER in names else set()
@@ -114,7 +115,7 @@ class Readers:
         # Committed offsets can outlive a deleted topic.
         return {(topic, number) for topic, number in places if number < partitions.get(topic, 0)}
 
-    def _group(self, group: Group, ends: Mapping[Place, int]) -> Reader:
+    def _group(self, group: Group, ends: Mapping[Partition, int]) -> Reader:
         lags = [
             _lag(place, offset, ends[place])
             for place, (offset, _) in sorted(group.offsets.items())
@@ -125,7 +126,7 @@ class Readers:
         members = [name if kind == "other" else name.partition(":")[0] for name in group.members]
         return Reader(group.name, kind, group.state, members, sum(partition.lag for partition in lags), lags)
 
-    def _router(self, ends: Mapping[Place, int], partitions: Mapping[str, int]) -> Reader:
+    def _router(self, ends: Mapping[Partition, int], partitions: Mapping[str, int]) -> Reader:
         """The router's lag as of the latest probes, which slightly overstates it under load."""
         topic = self._names.publishes
         router = self._states.router()
@@ -139,7 +140,7 @@ class Readers:
         return Reader(ROUTER, ROUTER, state, None, summary(self._states).backlog, lags)
 
     def _sink(
-        self, name: str, topic: str, ends: Mapping[Place, int], partitions: Mapping[str, int]
+        self, name: str, topic: str, ends: Mapping[Partition, int], partitions: Mapping[str, int]
     ) -> Reader:
         numbers = range(partitions.get(topic, 0))
         positions = self._sinks.positions(name, numbers)
@@ -149,5 +150,5 @@ class Readers:
         return Reader(name, "sink", "", None, sum(partition.lag for partition in lags), lags)
 
 
-def _lag(place: Place, offset: int | None, end: int) -> PartitionLag:
+def _lag(place: Partition, offset: int | None, end: int) -> PartitionLag:
     return PartitionLag(*place, offset, end, max(0, end - (offset or 0)))

@@ -142,33 +142,13 @@ class OutgoingMessage:
             frame = self.frames[key] = head + bytes(tail)
         return frame
 
-    def parts(
-        self, flags: int, subscription_ids: tuple[int, ...] = (), remaining: int | None = None
-    ) -> tuple[bytes, bytes]:
-        """The QoS 1 or 2 packet, as the bytes before and after its packet identifier."""
-        head, tail = self.shared_parts(flags, subscription_ids, remaining)
-        return head, bytes(tail)
-
     def shared_parts(self, flags: int, subscription_ids: tuple[int, ...], remaining: int | None) -> Parts:
-        """Like ``parts``, without copying a large message."""
+        """The QoS 1 or 2 packet, as the bytes before and after its packet identifier. A large message is not copied."""
         key = (flags, subscription_ids, remaining) if subscription_ids or remaining is not None else flags
         parts = self._parts.get(key)
         if parts is None:
             parts = self._parts[key] = self.encode(flags, subscription_ids, remaining)
         return parts
-
-    def aliased_parts(
-        self,
-        flags: int,
-        subscription_ids: tuple[int, ...],
-        remaining: int | None,
-        alias: int,
-        *,
-        with_topic: bool,
-    ) -> tuple[bytes, bytes]:
-        """Like ``parts``, with a topic alias and optionally the topic. The result is not cached."""
-        head, tail = self.encode(flags, subscription_ids, remaining, alias, with_topic)
-        return head, bytes(tail)
 
     def encode(
         self,

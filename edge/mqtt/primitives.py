@@ -172,7 +172,3 @@ def encode_topic(topic: str) -> bytes:
 def encode_string_pair(value: tuple[str, str]) -> bytes:
     """A UTF-8 String Pair."""
     return encode_string(value[0]) + encode_string(value[1])
-
-
-Cursor = PacketCursor
-"""Its name in earlier releases."""

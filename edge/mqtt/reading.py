@@ -45,20 +45,6 @@ _TOPIC_CACHE_BYTES = 256
 _topics: dict[bytes, str] = {}
 
 
-def read_packet(first: int, body: bytes, version: ProtocolVersion) -> Packet:
-    """The packet in a frame.
-
-    Args:
-        first: The packet's first byte, already validated for ``version``.
-        body: The bytes after the fixed header.
-        version: The connection's version; a CONNECT carries its own.
-
-    Raises:
-        RemoteProtocolError: The packet is malformed or breaks a rule that can be seen without the connection's state.
-    """
-    return READERS[first >> 4](first, body, version)
-
-
 def read_publish(first: int, body: bytes, version: ProtocolVersion) -> Publish:
     """Read PUBLISH. The hot path: no cursor, and topics that were seen before are not validated again."""
     try:

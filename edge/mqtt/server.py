@@ -308,7 +308,6 @@ class ServerConnection(Connection):
         is_persistent: bool = False,
         properties: Properties = NO_PROPERTIES,
         now: float | None = None,
-        is_kept: bool = False,
     ) -> None:
         """Send CONNACK, resend the session's in-flight messages, and process any packets that followed the CONNECT.
 
@@ -323,7 +322,6 @@ class ServerConnection(Connection):
             properties: Extra CONNACK properties (MQTT 5.0), such as the session expiry interval or authentication
                 data. Those derived from ``limits`` are added here.
             now: The start of the keep alive. Defaults to the last time passed in.
-            is_kept: The name of ``is_persistent`` in earlier releases.
 
         Raises:
             LocalProtocolError: No CONNECT is pending, or the assigned id is missing.
@@ -338,7 +336,7 @@ class ServerConnection(Connection):
         if not self._send(ConnAck(session_present, ReasonCode.SUCCESS, properties)):
             self._end(ReasonCode.PACKET_TOO_LARGE, will_wanted=False)  # [MQTT-3.1.2-24]
             return
-        self._is_persistent = is_persistent or is_kept
+        self._is_persistent = is_persistent
         self._framer.use_maximum(self.limits.maximum_packet_size)
         if session is not None:
             self._use_session(session)
@@ -390,9 +388,6 @@ class ServerConnection(Connection):
         """
         if self._is_waiting():
             self._reject(reason, reason_string)
-
-    refuse = reject
-    """Its name in earlier releases."""
 
     def _reject(self, reason: int, reason_string: str | None) -> None:
         self.is_rejected = True

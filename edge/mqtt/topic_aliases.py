@@ -34,7 +34,7 @@ class SentAliases:
         remaining: int | None,
         maximum_packet_size: int,
     ) -> tuple[bytes, bytes] | None:
-        """The packet as ``OutgoingMessage.parts`` gives it, with an alias; send it next.
+        """The packet as ``OutgoingMessage.shared_parts`` gives it, with an alias; send it next.
 
         Args:
             message: The message, which must fit the size limit without an alias.

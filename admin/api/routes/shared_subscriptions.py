@@ -98,7 +98,6 @@ def remove(
             raise EntryNotFoundError(f"no shared-subscription topic for {filter!r}")
 
 
-@router.post("/mend", name="mend", description="An alias of `POST /shared-subscriptions/reconcile`.")
 @router.post("/reconcile")
 def reconcile(_: Operator, services: AppServices, cluster: NeedsCluster) -> Reconciliation:
     """Create missing Kafka topics and store missing database entries. Nothing is deleted."""

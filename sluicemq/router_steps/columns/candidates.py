@@ -55,11 +55,6 @@ def candidate_of_shape(topic: Column, levels: Column, shape: Shape) -> Column:
     return F.when(fits, F.concat_ws("/", *parts))
 
 
-def candidates_of_shapes(topic: Column, levels: Column, shapes: Sequence[Shape]) -> Column:
-    """The filters of any number of shapes, of any depth, that match a topic: an array without nulls."""
-    return F.transform(fitting_shapes(topic, levels, shapes), lambda shape: generic_candidate(levels, shape))
-
-
 def fitting_shapes(topic: Column, levels: Column, shapes: Sequence[Shape]) -> Column:
     """The shapes that have a filter which matches a topic: an array of arguments for `generic_candidate`."""
     rows = [

@@ -7,12 +7,10 @@ disable code generation for their operator. Only `qos` can be anywhere; it is lo
 from pyspark.sql import Column
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from sluicemq.columns.headers import HEADERS_DDL as HEADERS_DDL
-from sluicemq.columns.headers import has_routes as has_routes
-from sluicemq.columns.headers import header as header
-from sluicemq.columns.headers import header_bytes as header_bytes
-from sluicemq.columns.headers import in_band_routes as in_band_routes
-from sluicemq.columns.headers import known_headers as known_headers
+from sluicemq.columns.headers import (
+    has_routes,
+    header,
+)
 from sluicemq.contracts.routed_record import ROUTED_HEADERS
 from sluicemq.formats import headers as h
 

@@ -131,7 +131,6 @@ EXAMPLES = [
     Example("POST /session", "Logged in", {"name": "administrator", "password": PASSWORD}),
     Example("PUT /password", "password of the user administrator", {"old": PASSWORD, "new": SECRET}),
 ]
-ALIASES = {"POST /shared-subscriptions/mend"}
 
 
 def operations(app):

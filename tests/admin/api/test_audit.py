@@ -13,7 +13,7 @@ from sluicemq.identity.audit import AuditTrail
 from sluicemq.identity.dump import dump_rows
 from sluicemq.identity.models import AuditRow
 from sluicemq.identity.roles import UserRole
-from tests.admin.api.changing_requests import ALIASES, EXAMPLES, SECRET, kafka_writes, operations
+from tests.admin.api.changing_requests import EXAMPLES, SECRET, kafka_writes, operations
 from tests.admin.api.conftest import PASSWORD
 from tests.admin.cluster.fakes import COORDINATOR, GATEWAY
 
@@ -65,7 +65,7 @@ def test_every_route_records_its_change_and_makes_none_in_a_dry_run(
         return list(dump_rows(services.database)), [len(request) for request in sent]
 
     routes = {route for route in operations(admin.app) if not route.startswith("GET")}
-    assert routes - ALIASES == {example.route for example in EXAMPLES}
+    assert routes == {example.route for example in EXAMPLES}
     for example in EXAMPLES:
         before, count = state(), services.audit.count()
         dry = example.send(admin, dry_run=True)

@@ -30,8 +30,7 @@ def test_lifecycle(admin: TestClient, fakes: FakeParts, services: Services) -> N
     assert admin.delete("/shared-subscriptions", params={"filter": "a/+"}).status_code == 404
 
 
-@pytest.mark.parametrize("route", ["reconcile", "mend"])
-def test_reconcile(admin: TestClient, fakes: FakeParts, services: Services, route: str) -> None:
+def test_reconcile(admin: TestClient, fakes: FakeParts, services: Services) -> None:
     services.shared.put(SharedSubscription("b/#", 2))
     fakes.kafka.add(KafkaTopic(TOPIC, 5), KafkaTopic("tbmq.msg.app.shared.id-" + "0" * 32, 1))
     differing = admin.get("/shared-subscriptions").json()["items"]
@@ -39,7 +38,7 @@ def test_reconcile(admin: TestClient, fakes: FakeParts, services: Services, rout
         "a/+": "not in the database", "b/#": "no Kafka topic", None: "not in the database",
     }  # fmt: skip
     assert admin.get("/shared-subscriptions", params={"search": "B/"}).json()["total"] == 1
-    result = admin.post(f"/shared-subscriptions/{route}").json()
+    result = admin.post("/shared-subscriptions/reconcile").json()
     assert result == {
         "made": ["b/#"], "stored": ["a/+"], "unknown": ["tbmq.msg.app.shared.id-" + "0" * 32],
     }  # fmt: skip

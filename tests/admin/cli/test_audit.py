@@ -71,7 +71,7 @@ ON_KAFKA = [
     ("nodes remove", "gw1", "Removed the node gw1"),
     ("backup", "saved --router-timeout 0", "Saved a backup"),
 ]
-ELSEWHERE = {"share mend", "restore", "dead-letters resend", "cluster upgrade", "sessions hand-over"}
+ELSEWHERE = {"restore", "dead-letters resend", "cluster upgrade", "sessions hand-over"}
 """An alias, a command that the Kafka test runs on a second database, and those of the live and Kafka tests."""
 
 

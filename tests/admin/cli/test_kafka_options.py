@@ -14,7 +14,7 @@ from admin.cli.kafka_options import existing_cluster
         "gateway --node a",
         "trace --client a",
         *(f"topics {action}" for action in ("create", "check", "repair", "describe")),
-        *(f"share {action}" for action in ("create a", "list", "reconcile", "mend", "remove a")),
+        *(f"share {action}" for action in ("create a", "list", "reconcile", "remove a")),
     ],
 )
 def test_an_unreadable_file_is_a_usage_error(sluicemq, command, tmp_path):

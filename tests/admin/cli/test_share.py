@@ -17,20 +17,15 @@ from tests.conftest import LiveKafka
 run = CliRunner().invoke
 
 
-@pytest.mark.parametrize("words", [[], ["create"], ["list"], ["reconcile"], ["mend"], ["remove"]])
+@pytest.mark.parametrize("words", [[], ["create"], ["list"], ["reconcile"], ["remove"]])
 def test_help(words: list[str]) -> None:
     shown = run(app, ["share", *words, "--help"])
     assert shown.exit_code == 0
     assert "$share//" not in shown.output  # a word in <> would be taken for markup
 
 
-def test_mend_is_a_hidden_alias_of_reconcile(sluicemq: Command) -> None:
-    listed = run(app, ["share", "--help"]).output
-    assert "reconcile" in listed
-    assert "mend" not in listed
-    command = sluicemq.without_database()
-    for name in ("reconcile", "mend"):
-        assert "no database to reconcile with" in command.fails(f"share {name}", status=2)
+def test_reconcile_needs_a_database(sluicemq: Command) -> None:
+    assert "no database to reconcile with" in sluicemq.without_database().fails("share reconcile", status=2)
 
 
 @pytest.mark.parametrize(
@@ -144,7 +139,7 @@ def test_differences_are_listed_and_reconciled(share: Sharing) -> None:
     share("create a/+ --partitions 3")
     share("create a_b --partitions 2")
     assert share.listed() == {"a/+": ("3", ""), "a_b": ("2", "")}  # the name of a_b's topic is a hash
-    assert "agree" in share("mend").err
+    assert "agree" in share("reconcile").err
     share.make_topic("late", 5)
     share.make_topic("l_t", 1)
     share.lose_topic("a/+")

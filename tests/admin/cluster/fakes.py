@@ -8,7 +8,7 @@ from typing import Any, cast
 
 from admin.cluster.cluster import ClusterSettings, ObservedCluster
 from admin.cluster.dead_letters import DeadLetter, DeadLetters
-from admin.cluster.kafka import Group, KafkaObserver, Place
+from admin.cluster.kafka import Group, KafkaObserver
 from admin.cluster.sinks import SinkUrls
 from admin.cluster.states import StateView
 from admin.errors import KafkaUnavailableError
@@ -27,6 +27,7 @@ from sluicemq.contracts.state_record import (
     SpoolState,
 )
 from sluicemq.contracts.topic_overrides import TopicOverrides
+from sluicemq.kafka_io.offsets import Partition
 
 NOW = 1_700_000_000.0
 GATEWAY = GatewayState(
@@ -95,7 +96,7 @@ class FakeKafka(KafkaObserver):
 
     bootstrap: str = "fake:1"
     there: dict[str, KafkaTopic] = field(default_factory=dict)
-    bounds_of: dict[Place, tuple[int, int]] = field(default_factory=dict)
+    bounds_of: dict[Partition, tuple[int, int]] = field(default_factory=dict)
     known_groups: dict[str, Group] = field(default_factory=dict)
     is_gone: bool = False
 
@@ -123,10 +124,10 @@ class FakeKafka(KafkaObserver):
     def sizes(self, partitions: Mapping[str, Iterable[int]]) -> dict[str, int]:
         return {name: 100 * len(list(numbers)) for name, numbers in partitions.items()}
 
-    def bounds(self, places: Iterable[Place]) -> dict[Place, tuple[int, int]]:
+    def bounds(self, places: Iterable[Partition]) -> dict[Partition, tuple[int, int]]:
         return {place: self.bounds_of.get(place, (0, 0)) for place in places}
 
-    def ends(self, places: Iterable[Place]) -> dict[Place, int]:
+    def ends(self, places: Iterable[Partition]) -> dict[Partition, int]:
         self._check()
         return {place: self.bounds_of.get(place, (0, 0))[1] for place in places}
 

@@ -28,12 +28,13 @@ from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.packets import ConnAck, Connect
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
-from edge.mqtt.reading import READERS, read_packet
+from edge.mqtt.reading import READERS
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.server import ServerConnection, ServerLimits
 from edge.mqtt.states import State
 from edge.mqtt.writing import write_packet
 from tests.edge.mqtt.connection_pair import connected_server, packet_bytes
+from tests.edge.mqtt.frames import read_packet
 from tests.edge.mqtt.packet_cases import MALFORMED_PACKETS, PACKET_CASES, MalformedCase, PacketCase
 from tests.edge.mqtt.strategies import BOUNDED, versioned_packets
 from tests.edge.mqtt.test_reading import read_all

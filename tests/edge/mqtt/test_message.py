@@ -27,7 +27,11 @@ def test_the_encoding_matches_the_writers(
     packet = Publish(topic, payload, qos, retain, packet_id=259 if qos else 0, properties=received)
     message = OutgoingMessage(topic, payload, properties)
     flags = (V5_FLAG if version is V5 else 0) | qos << 1 | retain
-    frame = b"\x01\x03".join(message.parts(flags, ids)) if qos else message.frame(flags, ids)
+    frame = (
+        b"\x01\x03".join(map(bytes, message.shared_parts(flags, ids, None)))
+        if qos
+        else message.frame(flags, ids)
+    )
     assert frame == write_packet(packet, version)
 
 
@@ -35,7 +39,7 @@ def test_each_form_is_encoded_once() -> None:
     message = OutgoingMessage("a", b"x")
     assert message.frame(0) is message.frame(0)
     assert message.frame(V5_FLAG, (1,)) is message.frame(V5_FLAG, (1,))
-    assert message.parts(2)[1] is message.parts(4)[1] is message.payload
+    assert message.shared_parts(2, (), None)[1] is message.shared_parts(4, (), None)[1] is message.payload
     assert message.frame(0) != message.frame(1) != message.frame(V5_FLAG)
 
 

@@ -28,14 +28,14 @@ from tests.edge.mqtt.strategies import BOUNDED, texts
 )
 def test_variable_byte_integer(value: int, data: str) -> None:  # table 1-1
     assert p.encode_variable(value) == bytes.fromhex(data)
-    assert p.Cursor(bytes.fromhex(data)).variable() == value
+    assert p.PacketCursor(bytes.fromhex(data)).variable() == value
 
 
 @pytest.mark.mqtt(v5="1.5.5-1")
 @pytest.mark.parametrize("data", ["", "80", "8000", "FFFFFFFF", "FFFFFFFF01", "FF8000", "80808000"])
 def test_bad_variable_byte_integer(data: str) -> None:
     with pytest.raises(RemoteProtocolError):
-        p.Cursor(bytes.fromhex(data)).variable()
+        p.PacketCursor(bytes.fromhex(data)).variable()
 
 
 @pytest.mark.parametrize("value", [-1, 268_435_456])
@@ -47,25 +47,25 @@ def test_variable_byte_integer_out_of_range(value: int) -> None:
 @pytest.mark.parametrize("data", ["0001", "000100", "0002C080", "0003EDA080", "0003EDBFBF", "0001FF", "00"])
 def test_bad_string(data: str) -> None:
     with pytest.raises(RemoteProtocolError):
-        p.Cursor(bytes.fromhex(data)).string()
+        p.PacketCursor(bytes.fromhex(data)).string()
 
 
 @BOUNDED
 @given(texts, texts, st.binary(max_size=20), st.integers(0, 2**32 - 1))
 def test_primitives_round_trip(name: str, value: str, data: bytes, number: int) -> None:
     stream = p.encode_string_pair((name, value)) + p.encode_binary(data) + p.encode_four_byte(number)
-    cursor = p.Cursor(stream)
+    cursor = p.PacketCursor(stream)
     assert (cursor.string_pair(), cursor.binary(), cursor.four_byte()) == ((name, value), data, number)
     cursor.finish()
 
 
 @pytest.mark.mqtt(v3="1.5.3-3", v5="1.5.4-3")
 def test_a_bom_is_kept() -> None:
-    assert p.Cursor(bytes.fromhex("0003EFBBBF")).string() == "\ufeff"  # [MQTT-1.5.4-3]
+    assert p.PacketCursor(bytes.fromhex("0003EFBBBF")).string() == "\ufeff"  # [MQTT-1.5.4-3]
 
 
 def test_left_over_bytes_are_malformed() -> None:
-    cursor = p.Cursor(b"\x01\x02")
+    cursor = p.PacketCursor(b"\x01\x02")
     cursor.byte()
     with pytest.raises(RemoteProtocolError, match="1 bytes"):
         cursor.finish()

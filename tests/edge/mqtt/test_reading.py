@@ -11,7 +11,7 @@ from edge.mqtt.errors import RemoteProtocolError
 from edge.mqtt.framing import Framer
 from edge.mqtt.packets import Packet, Publish
 from edge.mqtt.protocol import ProtocolVersion
-from edge.mqtt.reading import read_packet
+from tests.edge.mqtt.frames import read_packet
 from tests.edge.mqtt.packet_cases import (
     MALFORMED_CONNECTS,
     MALFORMED_PACKETS,

@@ -6,9 +6,9 @@ from dataclasses import replace
 
 from edge.mqtt import packets as p
 from edge.mqtt.properties import NO_PROPERTIES
-from edge.mqtt.reading import read_packet
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.writing import write_packet
+from tests.edge.mqtt.frames import read_packet
 from tests.live.raw import Raw
 
 MARKER_IDS = 60_000

@@ -11,7 +11,8 @@ from sluicemq.router_steps.columns.candidates import (
     MAX_COMPILED_DEPTH,
     MAX_COMPILED_SHAPES,
     candidate_of_shape,
-    candidates_of_shapes,
+    fitting_shapes,
+    generic_candidate,
     split_shapes,
 )
 
@@ -23,7 +24,9 @@ def spark_keys(spark: SparkSession, topics: list[str], shapes: list[Shape], comp
     if compiled:
         keys = F.array_compact(F.array(*(candidate_of_shape(name, levels, shape) for shape in shapes)))
     else:
-        keys = candidates_of_shapes(name, levels, shapes)
+        keys = F.transform(
+            fitting_shapes(name, levels, shapes), lambda shape: generic_candidate(levels, shape)
+        )
     rows = spark.createDataFrame([(i, t) for i, t in enumerate(topics)], "i int, topic string")
     found = {row.i: row.k for row in rows.select("i", keys.alias("k")).collect()}
     for keys_of_topic in found.values():
