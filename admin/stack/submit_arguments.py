@@ -109,7 +109,7 @@ def _add_spark_option(given: SubmitArguments, option: str, value: str) -> None:
 def read_properties(file: Path) -> dict[str, str]:
     """Return the settings in a Spark properties file; raises `UsageError`."""
     try:
-        properties = javaproperties.loads(read_text(file, fallback="latin-1"))
+        properties = javaproperties.loads(read_text(file, errors="replace"))  # as Spark decodes it
     except TextFileError as error:
         raise UsageError(f"{error}.") from error
     except ValueError as error:

@@ -39,6 +39,8 @@ class Properties:
         for name, value in found.items():
             if _PLACEHOLDER.search(value):
                 raise KafkaConfigError(f"{name} contains a placeholder; replace it with the value")
+            if "\N{REPLACEMENT CHARACTER}" in value:
+                raise KafkaConfigError(f"the value of {name} is not UTF-8; save the file as UTF-8")
         return next(iter(found.values()), None)
 
     def take_choice(self, choices: Collection[str], *spellings: str) -> str | None:
@@ -64,7 +66,8 @@ class Properties:
 
 
 def _read_text(path: Path) -> str:
-    text = read_text(path, fallback="latin-1")  # Java's traditional encoding of properties
+    # Java's files are ISO 8859-1 and librdkafka's are UTF-8. The difference matters only in a value that is used.
+    text = read_text(path, errors="replace")
     if text.lstrip().startswith(("-----BEGIN", "{")):
         raise KafkaConfigError("not a properties file; expected lines such as security.protocol=SASL_SSL")
     return text

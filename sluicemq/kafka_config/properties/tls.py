@@ -129,7 +129,7 @@ def _file_store(path: Path, store_password: str | None, key_password: str | None
             f"-srckeystore {source} -destkeystore {target} -deststoretype PKCS12` and use the new file"
         )
     if b"-----BEGIN" in data.replace(b"\0", b""):  # also finds it in UTF-16
-        return _pem_store(str(path), decode_text(data, str(path), fallback="latin-1").encode(), key_password)
+        return _pem_store(str(path), decode_text(data, str(path), errors="replace").encode(), key_password)
     try:
         key, own, others = pkcs12.load_key_and_certificates(
             data, store_password.encode() if store_password else None

@@ -10,7 +10,7 @@ TEXT = "name = 'Küche'\nsecond\n"
 
 
 @pytest.mark.parametrize("ending", ["\n", "\r\n", "\r"])
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 def test_encodings_and_line_endings_read_alike(encoding, ending):
     assert decode_text(TEXT.replace("\n", ending).encode(encoding)) == TEXT
 
@@ -19,18 +19,16 @@ def test_encodings_and_line_endings_read_alike(encoding, ending):
     ("data", "cause"),
     [
         (b"a\r\nK\xfcche", "not UTF-8 at line 2"),
-        (TEXT.encode("utf-16")[:-1], "not UTF-16-LE at line 2"),
-        (b"PK\x03\x04", "workbook"),
-        (b"text\0", "NUL"),
+        (TEXT.encode("utf-16")[:-1], "at line 2"),
+        (b"a\rK\x9fche", "not UTF-8 at line 2"),
+        (b"PK\x03\x04\x14\0", "binary"),
+        ("name".encode("utf-16-le"), "another encoding"),
+        (TEXT.encode("utf-32"), "another encoding"),
     ],
 )
 def test_other_content_is_rejected_with_its_cause(data, cause):
-    with pytest.raises(TextFileError, match=cause):
+    with pytest.raises(TextFileError, match=f"{cause}.*save it as plain UTF-8"):
         decode_text(data)
-
-
-def test_a_format_can_define_a_fallback_encoding():
-    assert decode_text(TEXT.encode("latin-1"), fallback="latin-1") == TEXT
 
 
 def test_the_size_limit_is_exact_and_stops_an_endless_file(tmp_path):
@@ -49,11 +47,11 @@ def test_a_missing_file_is_named(tmp_path):
 
 
 @pytest.mark.parametrize("ending", ["\n", "\r\n", "\r"])
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be", "utf-32"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 def test_streamed_lines_do_not_depend_on_where_chunks_end(tmp_path, monkeypatch, encoding, ending):
     lines = ["name\n", "\n", "Küche 🍳\u2028x\n", "\ufeffkept\n", "last"]
     (tmp_path / "f").write_bytes("".join(lines).replace("\n", ending).encode(encoding))
-    for size in range(4, 12):
+    for size in range(1, 12):
         monkeypatch.setattr("sluicemq.formats.text_files._CHUNK_BYTES", size)
         assert list(stream_lines(tmp_path / "f", 100)) == lines
 

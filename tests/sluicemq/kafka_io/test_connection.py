@@ -41,13 +41,21 @@ def load(tmp_path):
 
 
 @pytest.mark.parametrize("text", [JAVA, LIBRDKAFKA], ids=["java", "librdkafka"])
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "latin-1"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 @pytest.mark.parametrize("line_end", ["\n", "\r\n", " \r\n"])
 def test_spellings_and_encodings_agree(load, text, encoding, line_end):
     connection = load(text.replace("\n", line_end), encoding, bootstrap=None)
     assert (str(connection), connection.tls) == ("a:9093,b:9093", Tls())
     assert connection.login == PasswordLogin("PLAIN", "anna", PASSWORD)
     assert connection.ignored == ("session.timeout.ms",)
+
+
+def test_a_file_in_iso_8859_1_works_unless_a_value_is_ambiguous(load):
+    escaped = "# Zugang für Küche\n" + JAVA.replace("é", r"\u00e9")
+    assert load(escaped, "latin-1").login.password == PASSWORD
+    with pytest.raises(KafkaConfigError, match=r"sasl\.jaas\.config is not UTF-8; save") as raised:
+        load(JAVA, "latin-1")
+    assert "hunter2" not in str(raised.value)
 
 
 def test_a_connection_travels_whole_and_prints_no_secret(load):
