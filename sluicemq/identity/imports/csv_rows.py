@@ -26,7 +26,9 @@ Row = dict[str, str]
 _HEADER_SEARCH_LINES = 20
 _MAX_SHOWN_NAME = 80
 _FREE_TEXT = ("description", "reason")
-_SEPARATORS = ",;\t|"
+_SEPARATORS = "\t;|,"
+"""If a header has several, the first counts: the later ones are likelier to be part of a column's name."""
+_SNIFFED_LENGTH = 1_000  # the sniffer's time grows faster than its sample
 _CODE_FENCE = re.compile("`{3,}|~{3,}")
 _BOOLEANS = {"": False, "false": False, "no": False, "0": False, "true": True, "yes": True, "1": True}
 
@@ -133,30 +135,33 @@ def _split(line: str, separator: str) -> list[str]:
         return [line]
 
 
+def _separator_of(header: str) -> str:
+    sniffer = csv.Sniffer()
+    sniffer.preferred = list(_SEPARATORS)
+    try:
+        return sniffer.sniff(header[:_SNIFFED_LENGTH], _SEPARATORS).delimiter
+    except csv.Error:  # a single column
+        return ","
+
+
 def _find_header(
     top: list[str], columns: Collection[str], required: str, ignored: Collection[str]
 ) -> _Header:
-    """Choose the line and separator that yield the most known columns."""
+    """The header is the first line that names the most known columns."""
     known = {_fold(column): column for column in columns}
-    candidates = (
-        (number, separator, _split(line, separator))
-        for number, line in enumerate(top or ["\n"], 1)
-        for separator in _SEPARATORS
-    )
-    number, separator, cells = max(
-        candidates,
-        key=lambda candidate: (
-            len(known.keys() & map(_fold, set(candidate[2]))),
-            -candidate[0],
-            len(candidate[2]),
-        ),
-    )
+
+    def known_count(line: str) -> int:
+        return len(known.keys() & map(_fold, set(re.split(f"[{_SEPARATORS}]", line))))
+
+    number, line = max(enumerate(top or ["\n"], 1), key=lambda numbered: known_count(numbered[1]))
+    separator = _separator_of(line)
+    cells = _split(line, separator)
     names = [_fold(cell) for cell in cells]
     listed = ", ".join(column.replace("_", " ") for column in columns)
     if known.keys().isdisjoint(names):
         raise InvalidError(
             f"the file has no header: name its columns ({listed}) in the first line, separated by commas, "
-            "semicolons or tabs"
+            "semicolons or tabs, and quote a name that contains one of these"
         )
     unwanted = {_fold(name) for name in ignored}
     skipped = {position for position, cell in enumerate(cells, 1) if cell.strip() and _fold(cell) in unwanted}

@@ -1,5 +1,6 @@
 """Parsing credentials from CSV, and the errors for invalid files."""
 
+import csv
 import io
 
 import bcrypt
@@ -10,6 +11,7 @@ from sluicemq.identity.credentials import BasicCredentials, Credentials, ScramCr
 from sluicemq.identity.errors import EntryExistsError, InvalidError
 from sluicemq.identity.imports.credentials_file import import_credentials, read_credentials
 from sluicemq.identity.imports.credentials_import import CredentialsImport
+from sluicemq.identity.imports.csv_rows import read_rows
 from sluicemq.identity.passwords import hash_password, is_password
 from sluicemq.identity.stored_credentials import StoredCredentials
 
@@ -37,6 +39,19 @@ def test_tbmq_columns_are_accepted() -> None:
         client_id="manager-01",
         rules=Rules(("alerts/.*",), ()),
     )
+
+
+@pytest.mark.parametrize("separator", ",;\t|")
+@pytest.mark.parametrize("above", ["", "sep=,\n", "Devices, by name; hall 2\n\n"])
+@pytest.mark.parametrize("notes", ["Notes", "Notes, other", "Owner's notes"])
+@pytest.mark.parametrize("quoting", [csv.QUOTE_MINIMAL, csv.QUOTE_ALL])
+def test_a_spreadsheet_reads_alike_in_any_dialect(separator, above, notes, quoting):
+    text = io.StringIO()
+    text.write(above.replace("sep=,", f"sep={separator}"))
+    writer = csv.writer(text, delimiter=separator, quoting=quoting, lineterminator="\n")
+    writer.writerows([["Name", notes, "Password"], ["pump", "x", "a,b;c|d"]])
+    rows = read_rows(text.getvalue(), ["name", "password"], "name", [], ignored=[notes])
+    assert [row for _, row in rows] == [{"name": "pump", "password": "a,b;c|d"}]
 
 
 def test_each_kind() -> None:
