@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import io
 import re
 import sys
 from importlib.util import find_spec
@@ -14,7 +13,6 @@ PROGRAMS = ("admin", "coordinator", "edge", "routing", "sinks")
 
 def main() -> None:
     """Run the command, unless one of the user's modules would be imported in place of ours."""
-    _tolerate_any_locale()
     for name in PROGRAMS:
         _require_ours(name)
     from admin.cli.main import main as run
@@ -22,12 +20,10 @@ def main() -> None:
     try:
         run()
     except UnicodeEncodeError:
-        # Python decodes the bytes that the locale lacks to surrogates, which no database or protocol accepts.
+        # Python decodes bytes that are not UTF-8 to surrogates, which no database or protocol accepts.
         if not re.search("[\udc80-\udcff]", "".join(sys.argv[1:])):
             raise
-        sys.stderr.write(
-            "sluicemq: an argument is not text in this locale: retype it, or set LC_ALL=C.UTF-8.\n"
-        )
+        sys.stderr.write("sluicemq: an argument is not UTF-8: set the terminal to UTF-8, and retype it.\n")
         sys.exit(2)
 
 
@@ -43,14 +39,6 @@ def _require_ours(name: str) -> None:
             f"sluicemq: {found} shadows SluiceMQ's package {name!r}: rename it, or remove its folder from the"
             " Python path."
         )
-
-
-def _tolerate_any_locale() -> None:
-    """Escape the characters that the locale lacks, as stderr does, and read piped passwords as UTF-8."""
-    if isinstance(sys.stdout, io.TextIOWrapper):
-        sys.stdout.reconfigure(errors="backslashreplace")
-    if isinstance(sys.stdin, io.TextIOWrapper) and sys.stdin.encoding == "ascii":
-        sys.stdin.reconfigure(encoding="utf-8", errors=sys.stdin.errors)
 
 
 if __name__ == "__main__":

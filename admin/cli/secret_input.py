@@ -27,8 +27,9 @@ def read_password(*, from_stdin: bool, what: str = "Password") -> str:
         return str(typer.prompt(what, hide_input=True, confirmation_prompt=True, err=True))
     try:
         password = sys.stdin.readline(MAX_NAME_BYTES + 3)  # room for a byte order mark and CRLF
-    except UnicodeDecodeError:
-        raise UsageError("The password on stdin is not UTF-8.") from None
+        password.encode()  # stdin turns bytes that are not UTF-8 into surrogates
+    except UnicodeError:
+        raise UsageError("The password on stdin is not UTF-8: convert it.") from None
     password = password.removeprefix("\ufeff").removesuffix("\n").removesuffix("\r")
     if len(password) > MAX_NAME_BYTES:
         raise UsageError(f"The password on stdin exceeds {MAX_NAME_BYTES:,} characters: use a shorter one.")

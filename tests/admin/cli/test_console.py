@@ -37,20 +37,16 @@ def test_errors_have_no_control_characters(sluicemq, command):
 
 @pytest.mark.integration
 @pytest.mark.long
-def test_an_ascii_locale_loses_no_character(sluicemq):
-    def run(line, stdin=""):
-        ascii_locale = {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0", "PYTHONIOENCODING": ""}
-        command = [sys.executable, "-m", "sluicemq", *line.split()]
-        return subprocess.run(
-            command, env=os.environ | ascii_locale, input=stdin.encode(), capture_output=True, check=False
-        )
+def test_commands_use_utf_8_in_an_ascii_locale(sluicemq):
+    def run(line, stdin="", encoding="utf-8"):
+        command = [sys.executable, "-m", "sluicemq", *line.encode(encoding).split()]
+        environment = os.environ | {"LC_ALL": "C", "PYTHONCOERCECLOCALE": "0"}
+        return subprocess.run(command, env=environment, input=stdin.encode(encoding), capture_output=True)
 
-    run("credentials add a --username a --password-stdin", "Tür")
+    run("credentials add Küche --username a --password-stdin", "Tür")
     assert is_password("Tür".encode(), stored(sluicemq)[0].password_hash)
-    sluicemq.works("credentials add-x509 Küche --common-name 厨房")
-    listed = run("credentials list").stdout
-    assert rb"K\xfcche" in listed
-    assert rb"\u53a8\u623f" in listed
-    rejected = run("credentials show Küche")
-    assert (rejected.returncode, rejected.stderr.count(b"\n")) == (2, 1)
-    assert b"LC_ALL" in rejected.stderr
+    assert "Küche" in run("credentials list").stdout.decode()
+    for line in ("credentials show Küche", "credentials add b --username b --password-stdin"):
+        rejected = run(line, "Tür", "latin-1")
+        assert (rejected.returncode, rejected.stderr.count(b"\n")) == (2, 1)
+        assert b"is not UTF-8" in rejected.stderr
