@@ -1,4 +1,4 @@
 """The embedded stack: Kafka, the router and the gateways as child processes of one supervisor.
 
-`java` and `jars` are used by `make venv` before anything is installed: they import the standard library only.
+`make venv` runs `java` before anything is installed, so that module imports the standard library only.
 """

@@ -14,7 +14,6 @@ DIR/identity.db    the default identity database: users, credentials and blocked
 DIR/statistics.db  the history of the gateways' counters
 """
 
-import fcntl
 import logging
 import os
 import stat
@@ -23,6 +22,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
+
+lazy import filelock
 
 from admin.errors import AdminError, UsageError
 
@@ -151,19 +152,15 @@ def _make_private(path: Path) -> None:
 
 
 def _acquire(lock: int, path: Path) -> None:
+    """Lock a descriptor: a `FileLock` would unlock at its end, while the reaper still needs the lock."""
     deadline = time.monotonic() + SECONDS_TO_CLEAR
-    while True:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            owner = os.pread(lock, 32, 0).decode().strip()
-            if _is_alive(owner) or time.monotonic() > deadline:
-                raise AdminError(
-                    f"A stack already runs on {path} (process {owner or 'unknown'}): stop it, or give another folder."
-                ) from None
-            time.sleep(0.05)  # flock has no timeout, so poll.
-        else:
-            return
+    while not filelock.lock_descriptor(lock, blocking=False):
+        owner = os.pread(lock, 32, 0).decode().strip()
+        if _is_alive(owner) or time.monotonic() > deadline:
+            raise AdminError(
+                f"A stack already runs on {path} (process {owner or 'unknown'}): stop it, or give another folder."
+            )
+        time.sleep(0.05)
 
 
 def _is_alive(process: str) -> bool:

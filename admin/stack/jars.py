@@ -6,7 +6,6 @@ module never imports PySpark.
 """
 
 import argparse
-import fcntl
 import hashlib
 import importlib.util
 import os
@@ -19,6 +18,8 @@ from collections.abc import Mapping, Sequence
 from functools import cache
 from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
+
+lazy import filelock
 
 from admin.errors import AdminError, UsageError, exit_status_of
 from admin.stack.java import find_java
@@ -123,9 +124,8 @@ def _ensure(file: Path, confs: Sequence[str], revisions: Mapping[str, str] | Non
         return directory
     try:
         directory.parent.mkdir(parents=True, exist_ok=True)
-        with (directory.parent / "lock").open("w") as lock:
-            # A concurrent process waits here, then finds the download complete.
-            fcntl.flock(lock, fcntl.LOCK_EX)
+        # A concurrent process waits here, then finds the download complete.
+        with filelock.FileLock(directory.parent / "lock"):
             if not directory.is_dir():
                 _fetch(description, confs, directory)
     except OSError as error:

@@ -4,15 +4,14 @@ Spark's own checkpoint is disposable, as in the sinks. It is not synced to disk,
 and does not notice that a topic was replaced.
 """
 
-import fcntl
 import os
 import shutil
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
+import filelock
 import msgspec
 
 from sinks.errors import SinkError
@@ -119,16 +118,11 @@ class PositionFile:
 def locked_folder(folder: Path, seconds: float = _LOCK_SECONDS) -> Iterator[None]:
     """Create the checkpoint folder, and keep other jobs out of it. Raises `SinkError` or `OSError`."""
     (folder / SCRATCH).mkdir(0o700, parents=True, exist_ok=True)
-    deadline = time.monotonic() + seconds
-    with (folder / "job.lock").open("a") as lock:
-        while True:
-            try:
-                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                break
-            except BlockingIOError:
-                if time.monotonic() >= deadline:
-                    raise SinkError(f"another job uses {folder}: stop it first.") from None
-                time.sleep(0.1)  # flock has no timeout
+    try:
+        held = filelock.FileLock(folder / "job.lock").acquire(timeout=seconds)
+    except filelock.Timeout:
+        raise SinkError(f"another job uses {folder}: stop it first.") from None
+    with held:
         for left in (folder / SCRATCH).glob("query-*"):
             shutil.rmtree(left, ignore_errors=True)
         yield

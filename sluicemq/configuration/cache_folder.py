@@ -3,10 +3,11 @@
 import os
 from pathlib import Path
 
+lazy import platformdirs
+
 
 def home() -> Path:
     """Return the download cache: SLUICEMQ_HOME, or else `sluicemq` in the user's cache folder."""
     if given := os.environ.get("SLUICEMQ_HOME"):
         return Path(given)
-    cache = os.environ.get("XDG_CACHE_HOME")
-    return (Path(cache) if cache else Path.home() / ".cache") / "sluicemq"
+    return platformdirs.user_cache_path("sluicemq")
