@@ -2,10 +2,11 @@
 
 import hashlib
 import heapq
-from collections import OrderedDict
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
+
+from cachetools import FIFOCache
 
 from admin.clients.search import matcher
 from sluicemq.contracts import delayed_record, publish_record
@@ -52,7 +53,7 @@ class DelayedMessages:
 
     def __init__(self) -> None:
         self._pending: dict[bytes, Pending] = {}
-        self._outcomes: OrderedDict[bytes, Outcome] = OrderedDict()
+        self._outcomes = FIFOCache[bytes, Outcome](KEPT_OUTCOMES)
 
     def take(
         self, partition: int, key: bytes, value: bytes | None, headers: Sequence[tuple[str, bytes | None]]
@@ -96,8 +97,6 @@ class DelayedMessages:
         if pending := self._pending.pop(key, None):
             pending.outcome = outcome
         self._outcomes[_digest(key)] = outcome
-        if len(self._outcomes) > KEPT_OUTCOMES:
-            self._outcomes.popitem(last=False)
 
 
 def _digest(key: bytes) -> bytes:

@@ -7,9 +7,10 @@ password change yields a different HMAC. Only successes are cached, so timing re
 import hmac
 import secrets
 import time
-from collections import OrderedDict
 from collections.abc import Callable
 from threading import Lock
+
+from cachetools import TTLCache
 
 
 class VerifiedPasswords:
@@ -19,36 +20,26 @@ class VerifiedPasswords:
         self, limit: int = 10_000, ttl_seconds: float = 600, clock: Callable[[], float] = time.monotonic
     ) -> None:
         """`clock` returns seconds."""
-        self._limit = limit
-        self._ttl = ttl_seconds
-        self._clock = clock
         self._secret = secrets.token_bytes(32)
-        self._until: OrderedDict[bytes, float] = OrderedDict()
+        self._verified = TTLCache[bytes, None](limit, ttl_seconds, clock)
         self._lock = Lock()
 
     def __len__(self) -> int:
-        return len(self._until)
+        with self._lock:
+            return len(self._verified)
 
     def knows(self, password_hash: str, password: bytes) -> bool:
         """Whether this password was recently verified against this hash."""
         key = self._key(password_hash, password)
         with self._lock:
-            until = self._until.get(key)
-            if until is None:
-                return False
-            if until <= self._clock():
-                del self._until[key]
-                return False
-            return True
+            return key in self._verified
 
     def add(self, password_hash: str, password: bytes) -> None:
-        """Cache a verified password."""
-        key = self._key(password_hash, password)
-        with self._lock:
-            self._until[key] = self._clock() + self._ttl
-            self._until.move_to_end(key)
-            while len(self._until) > self._limit:
-                self._until.popitem(last=False)
+        """Cache a verified password, unless the limit is 0."""
+        if self._verified.maxsize:
+            key = self._key(password_hash, password)
+            with self._lock:
+                self._verified[key] = None
 
     def _key(self, password_hash: str, password: bytes) -> bytes:
         # Encoded hashes contain no NUL, so the separator is unambiguous.

@@ -2,7 +2,8 @@
 
 import logging
 import time
-from collections import OrderedDict
+
+from cachetools import FIFOCache
 
 from sluicemq.contracts.client_activity import Refusal
 from sluicemq.contracts.client_drops import shortened
@@ -22,7 +23,7 @@ class Refusals:
     """The last few of each client. They outlast its connection, because a refusal ends that in MQTT 3."""
 
     def __init__(self) -> None:
-        self._by_client: OrderedDict[str, list[Refusal]] = OrderedDict()
+        self._by_client = FIFOCache[str, list[Refusal]](MAX_CLIENTS)
         """Clients and their refusals, both oldest first."""
         self._throttle = LogThrottle(_LOG_SECONDS)
         self._unlogged = 0
@@ -40,8 +41,6 @@ class Refusals:
                 others.append(earlier)
         refusal = Refusal(action, name, reason, count, epoch_ms())
         self._by_client[client_id] = [*others, refusal][-PER_CLIENT:]
-        if len(self._by_client) > MAX_CLIENTS:
-            self._by_client.popitem(last=False)
         self._log(client_id, refusal)
 
     def of(self, client_id: str) -> tuple[Refusal, ...]:

@@ -7,12 +7,12 @@ resumes a session by its id, and Python cannot turn that off.
 import hashlib
 import ssl
 import time
-from collections import OrderedDict
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import lru_cache
 from typing import NamedTuple, cast
 
+from cachetools import TTLCache
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives.serialization import Encoding
@@ -39,7 +39,7 @@ class ClientChains:
     def __init__(self, authorities: Sequence[x509.Certificate], revocations: Revocations) -> None:
         self._authorities = authorities
         self._revocations = revocations
-        self._verified: OrderedDict[bytes, tuple[float, _Issuers]] = OrderedDict()
+        self._verified = TTLCache[bytes, tuple[float, _Issuers]](_REMEMBERED_CLIENTS, _REMEMBERED_SECONDS)
         self._issuers = lru_cache(_CACHED_CHAINS)(self._completed)
         names = {authority.subject for authority in authorities}
         self._lacks_a_root = any(authority.issuer not in names for authority in authorities)
@@ -72,13 +72,13 @@ class ClientChains:
             if issuer.not_valid_after_utc.timestamp() < now:
                 raise _rejected(f"the CA {issuer.subject.rfc4514_string()!r} has expired")
         if not connection.session_reused and connection.version() == "TLSv1.2":
-            self._remember(key, issuers, now)
+            self._verified[key] = now, issuers
         return (chain[0], *issuers.der)
 
     def _resumed(self, connection: ssl.SSLObject, key: bytes, now: float) -> _Issuers:
-        if key not in self._verified:
+        if (verified := self._verified.get(key)) is None:
             raise _rejected("the resumed session's certificate has no verified chain")
-        verified_at, issuers = self._verified[key]
+        verified_at, issuers = verified
         if ssl.cert_time_to_seconds(cast(dict[str, str], connection.getpeercert())["notAfter"]) < now:
             raise _rejected("the resumed session's certificate has expired")
         direct = issuers.certificates[:1]
@@ -87,16 +87,6 @@ class ClientChains:
         ):
             raise _rejected("the resumed session's revocation list is out of date")
         return issuers
-
-    def _remember(self, key: bytes, issuers: _Issuers, now: float) -> None:
-        verified = self._verified
-        verified[key] = now, issuers
-        verified.move_to_end(key)
-        while (
-            len(verified) > _REMEMBERED_CLIENTS
-            or next(iter(verified.values()))[0] < now - _REMEMBERED_SECONDS
-        ):
-            verified.popitem(last=False)
 
     def _completed(self, der: tuple[bytes, ...]) -> _Issuers:
         certificates = []

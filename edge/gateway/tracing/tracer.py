@@ -6,9 +6,10 @@ A step is written once for all traces, and never has a payload or a password.
 import itertools
 import secrets
 import time
-from collections import OrderedDict
 from collections.abc import Callable, Collection, Sequence
 from typing import Any, NamedTuple, Protocol
+
+from cachetools import FIFOCache
 
 from edge.mqtt.events import ConnectionEnded, DeliveryCompleted, DeliveryOutcome
 from edge.mqtt.message import OutgoingMessage
@@ -88,8 +89,8 @@ class Tracer:
         self._clock = clock
         incarnation = secrets.token_hex(2)  # queued messages keep their ids across a restart
         self._publish_ids = (f"{node}-{incarnation}-{number}" for number in itertools.count(1))
-        self._unsettled: OrderedDict[int, tuple[InboundMessage, Fields]] = OrderedDict()
-        self._unacknowledged: OrderedDict[tuple[int, int], tuple[object, Fields]] = OrderedDict()
+        self._unsettled = FIFOCache[int, tuple[InboundMessage, Fields]](_MAX_IN_FLIGHT)
+        self._unacknowledged = FIFOCache[tuple[int, int], tuple[object, Fields]](_MAX_IN_FLIGHT)
         """Both hold the objects whose `id` is in the key, so that it cannot be reused."""
         self._current: _Routed | None = None
         self._unreported: KafkaMessage | None = None
@@ -157,7 +158,7 @@ class Tracer:
             about["publish"] = publish_id = next(self._publish_ids)
             if self._is_remote:
                 message.headers = [*message.headers, (h.TRACE, publish_id.encode())]
-            _remember(self._unsettled, id(message), (message, about))
+            self._unsettled[id(message)] = message, about
             self._step("received", about, packet_id=packet_id or None, bytes=len(message.payload))
 
     def settled(self, message: InboundMessage, result: Result) -> None:
@@ -283,7 +284,7 @@ class Tracer:
             return
         self._step(outcome.name.lower(), about, dup=dup or None)
         if about.get("qos") != 0:
-            _remember(self._unacknowledged, key, (hold, about))
+            self._unacknowledged[key] = hold, about
 
     def _step(self, name: str, about: Fields, **more: Any) -> None:
         now = self._clock()
@@ -306,9 +307,3 @@ class Tracer:
     def _kafka(self, topic: str | None, partition: int, offset: int, at_ms: int | None = None) -> Fields:
         at_ms = round(self._clock() * 1_000) if at_ms is None else at_ms
         return {"topic": topic, "partition": partition, "offset": offset, "at_ms": at_ms}
-
-
-def _remember(waiting: OrderedDict[Any, Any], key: Any, value: Any) -> None:
-    waiting[key] = value
-    if len(waiting) > _MAX_IN_FLIGHT:
-        waiting.popitem(last=False)
