@@ -4,24 +4,24 @@ import json
 from collections.abc import Mapping
 from datetime import UTC, datetime
 
-_UNITS = (("day", 86_400), ("hour", 3_600), ("minute", 60), ("second", 1))
+import humanize
+
+_LONGEST_SECONDS = 1_000 * 365 * 86_400
+"""Python's dates overflow long before Kafka's longest retention."""
 
 
 def duration(seconds: float) -> str:
-    """Format a duration in its largest unit, plus the next if significant: "1 hour 5 minutes"."""
-    left = int(seconds)
-    parts: list[str] = []
-    for index, (unit, length) in enumerate(_UNITS):
-        count, left = divmod(left, length)
-        if count:
-            parts.append(counted(count, unit))
-            if count < 10 and index + 1 < len(_UNITS):
-                after, following = _UNITS[index + 1]
-                more = left // following
-                if more and unit != "minute":
-                    parts.append(counted(more, after))
-            break
-    return " ".join(parts) or "less than a second"
+    """Format a measured duration, rounded to one unit: "5 minutes"."""
+    if seconds > _LONGEST_SECONDS:
+        return "over 1,000 years"
+    return humanize.naturaldelta(seconds, months=False)
+
+
+def exact_duration(seconds: float) -> str:
+    """Format a configured duration: "1 day and 12 hours"."""
+    if seconds > _LONGEST_SECONDS:
+        return duration(seconds)
+    return humanize.precisedelta(seconds, suppress=["months", "years"])
 
 
 def ago(at_ms: int | None, now_ms: int) -> str:
@@ -51,12 +51,7 @@ def counted(count: int, noun: str, plural: str | None = None) -> str:
 
 def size(octets: int) -> str:
     """Format a byte count in binary units."""
-    value = float(octets)
-    for unit in ("B", "KiB", "MiB", "GiB"):
-        if value < 1024 or unit == "GiB":
-            return f"{value:,.0f} {unit}" if unit == "B" or value >= 100 else f"{value:,.1f} {unit}"
-        value /= 1024
-    raise AssertionError
+    return humanize.naturalsize(octets, binary=True)
 
 
 def rate(per_second: float) -> str:
@@ -66,7 +61,7 @@ def rate(per_second: float) -> str:
 
 def listed(names: list[str]) -> str:
     """Names in a sentence: "a, b and c"."""
-    return " and ".join(filter(None, [", ".join(names[:-1]), *names[-1:]]))
+    return humanize.natural_list(names)
 
 
 def first_few(items: list[str], separator: str = ", ", most: int = 5) -> str:

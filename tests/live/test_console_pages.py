@@ -105,7 +105,7 @@ def test_trace_and_delayed_messages(
 
     lamp.publish(f"$delayed/86400/{topic}", "off", qos=1).wait_for_publish(TIMEOUT_MS / 1000)
     visitor.go("/delayed")
-    expect(visitor.row(topic)).to_contain_text("3 B")
+    expect(visitor.row(topic)).to_contain_text("3 Bytes")
     lamp.disconnect()
     lamp.loop_stop()
     visitor.leave()

@@ -14,7 +14,7 @@ from admin.console.pages.clients import STATES
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import facts, heading, link, page_head
-from admin.formatting import counted, duration, timestamp
+from admin.formatting import counted, exact_duration, timestamp
 
 REFRESH_SECONDS = 5.0
 _STORED_PROVIDERS = ("basic", "scram", "x509")
@@ -97,7 +97,7 @@ def _connection(found: dict[str, Any]) -> list[tuple[str, Cell | str]]:
         ("Credentials", _credentials(found["credentials"])),
         ("Verified name", found["subject"] or ""),
         ("Protocol", f"MQTT {found['protocol_name']}"),
-        ("Keep alive", duration(found["keep_alive"]) if found["keep_alive"] else "off"),
+        ("Keep alive", exact_duration(found["keep_alive"]) if found["keep_alive"] else "off"),
         ("Connected", timestamp(found["connected_at_ms"])),
         ("Disconnected", "" if found["is_connected"] else timestamp(found["disconnected_at_ms"])),
     ]
@@ -117,7 +117,7 @@ def _session(found: dict[str, Any]) -> list[tuple[str, Cell | str]]:
     if expiry is None:
         kept = "never"
     elif expiry:
-        kept = f"{duration(expiry)} after disconnect"
+        kept = f"{exact_duration(expiry)} after disconnect"
     else:
         kept = "on disconnect"
     content: list[tuple[str, Cell | str]] = [
@@ -142,7 +142,7 @@ def _session(found: dict[str, Any]) -> list[tuple[str, Cell | str]]:
         content.append(("Kafka topic", Cell(messages["kafka_topic"], mono=True)))
     will = found["will"]
     if will:
-        after = f", delayed by {duration(will['delay_seconds'])}" if will["delay_seconds"] else ""
+        after = f", delayed by {exact_duration(will['delay_seconds'])}" if will["delay_seconds"] else ""
         size = counted(will["payload_size"], "byte")
         content.append(("Will", Cell(will["topic"], mono=True, note=f"QoS {will['qos']}, {size}{after}")))
     return content

@@ -7,7 +7,7 @@ from admin.console.listing import Action, Cell, Column, Listing, Row, paged
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import facts, page_head
-from admin.formatting import counted, duration, listed, size
+from admin.formatting import counted, exact_duration, listed, size
 
 
 @console_page("/kafka-topics", "Kafka topics")
@@ -63,7 +63,7 @@ def _kept(row: Row) -> str:
     retention_ms = row["retention_ms"]
     if retention_ms is None:
         return ""
-    return "unlimited" if retention_ms < 0 else duration(retention_ms / 1000)
+    return "unlimited" if retention_ms < 0 else exact_duration(retention_ms / 1000)
 
 
 def _settings(row: Row) -> None:

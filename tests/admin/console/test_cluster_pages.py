@@ -89,7 +89,7 @@ def test_retained_messages(visit: Visit) -> None:
     visitor.button("Publish").click()
     expect(page.get_by_text("Published on lamps/9/state")).to_be_visible()
     visitor.go("/retained")
-    expect(visitor.row("lamps/9/state")).to_contain_text("3 B")
+    expect(visitor.row("lamps/9/state")).to_contain_text("3 Bytes")
 
 
 def test_route_test(visit: Visit) -> None:
