@@ -18,7 +18,6 @@ from admin.clients.errors import (
     RejectedError,
 )
 from admin.errors import AdminError, KafkaUnavailableError, NotConfiguredError
-from sluicemq.configuration.json_syntax import describe_json_error
 from sluicemq.identity.errors import (
     ChangedMeanwhileError,
     DatabaseUnavailableError,
@@ -109,7 +108,7 @@ def add_problem_handlers(app: FastAPI) -> None:
             for invalid in error.errors()[:_MOST_ERRORS]
         ]
         if isinstance(error.__cause__, JSONDecodeError):
-            errors = [{"where": "body", "what": f"invalid JSON in {describe_json_error(error.__cause__)}"}]
+            errors = [{"where": "body", "what": f"invalid JSON ({error.__cause__})"}]
         elif isinstance(error.body, bytes) and any(invalid["where"] == "body" for invalid in errors):
             errors = [{"where": "body", "what": "not read as JSON: send `Content-Type: application/json`"}]
         detail = "; ".join(f"{invalid['where']}: {invalid['what']}" for invalid in errors)

@@ -2,13 +2,13 @@
 
 import hashlib
 import json
+import tomllib
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from routing.errors import HooksError
-from sluicemq.configuration.toml_syntax import TomlError, parse_toml
 from sluicemq.contracts.routed_record import MAX_RULES
 from sluicemq.formats.text_files import MIB, TextFileError, read_text
 
@@ -113,8 +113,8 @@ def read_configuration(file: Path) -> HooksConfiguration:
         HooksError: The file is unreadable or invalid.
     """
     try:
-        content = parse_toml(_text(file))
-    except TomlError as error:
+        content = tomllib.loads(_text(file))
+    except tomllib.TOMLDecodeError as error:
         raise HooksError(f"{file} is not TOML: {error}") from None
     _Entry(str(file), content).only("lookups", "transformations", "rules")
     lookups = content.get("lookups", {})

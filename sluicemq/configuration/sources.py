@@ -2,13 +2,13 @@
 
 import os
 import re
+import tomllib
 from collections.abc import Mapping
 from functools import cache
 from pathlib import Path
 from typing import Any
 
 from sluicemq.configuration.errors import ConfigurationError
-from sluicemq.configuration.toml_syntax import parse_toml
 from sluicemq.formats.text_files import TextFileError, read_text
 
 FILE_VARIABLE = "SLUICEMQ_CONFIG"
@@ -54,7 +54,7 @@ def file_table(name: str = "") -> Mapping[str, Any]:
 @cache  # A running process must not pick up edits that nothing has checked.
 def _read(path: Path) -> dict[str, Any]:
     try:
-        return parse_toml(read_text(path))
+        return tomllib.loads(read_text(path))
     except TextFileError as error:
         raise ConfigurationError(f"The configuration file {error}.") from None
     except (ValueError, RecursionError) as error:

@@ -6,7 +6,6 @@ from typing import Annotated, Any
 
 from pydantic import BeforeValidator, Field
 
-from sluicemq.configuration.json_syntax import describe_json_error
 from sluicemq.telemetry.addresses import Address, parse_listen
 
 
@@ -22,7 +21,7 @@ def _decode(value: Any) -> Any:
     try:
         return json.loads(value)
     except (ValueError, RecursionError) as error:
-        raise ValueError(f"this is not valid JSON ({describe_json_error(error)})") from None
+        raise ValueError(f"this is not valid JSON ({error})") from None
 
 
 def _address(value: Any) -> Any:

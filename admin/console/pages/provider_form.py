@@ -12,7 +12,6 @@ from admin.console.calls import ApiError
 from admin.console.fields import choice_field, lines_field, number_field, text_field, typed, typed_lines
 from admin.console.listing import Row
 from admin.console.view import View
-from sluicemq.configuration.json_syntax import describe_json_error
 from sluicemq.identity.rules import Action
 
 _KEPT = "Leave empty to keep the stored secret"
@@ -98,7 +97,7 @@ def _object(label: str, text: str | None) -> dict[str, Any]:
     try:
         found = json.loads(text or "{}")
     except (ValueError, RecursionError) as error:
-        detail = f"{label}: expected a JSON object ({describe_json_error(error)})"
+        detail = f"{label}: expected a JSON object ({error})"
         raise ApiError(HTTPStatus.UNPROCESSABLE_ENTITY, detail) from None
     if not isinstance(found, dict):
         raise ApiError(

@@ -1,6 +1,7 @@
 """Reads and validates the integrations file. Its errors quote no URL, header or secret."""
 
 import re
+import tomllib
 from collections.abc import Iterator
 from difflib import get_close_matches
 from pathlib import Path
@@ -13,7 +14,6 @@ from sluicemq.configuration.integrations.bridge import Bridge, Broker
 from sluicemq.configuration.integrations.kafka import FromKafka, ToKafka, check_loops
 from sluicemq.configuration.integrations.values import Table
 from sluicemq.configuration.integrations.webhook import Webhook
-from sluicemq.configuration.toml_syntax import TomlError, parse_toml
 from sluicemq.formats.text_files import TextFileError, read_text
 from sluicemq.telemetry.escaping import printable
 
@@ -65,10 +65,10 @@ class Integrations(Table):
 def read_integrations(file: Path) -> Integrations:
     """Read the file, but not the secrets and certificates that it names; raises `ConfigurationError`."""
     try:
-        return Integrations.model_validate(parse_toml(read_text(file)), context=file.absolute().parent)
+        return Integrations.model_validate(tomllib.loads(read_text(file)), context=file.absolute().parent)
     except TextFileError as error:
         raise ConfigurationError(f"{error}.") from None
-    except TomlError as error:
+    except tomllib.TOMLDecodeError as error:
         raise ConfigurationError(f"{file} is not TOML: {error}.") from None
     except ValidationError as error:
         raise ConfigurationError(printable(f"{file}: {'. '.join(_describe(error))}.")) from None

@@ -5,7 +5,6 @@ from typing import Self
 
 from pydantic import model_validator
 
-from sluicemq.configuration.json_syntax import describe_json_error
 from sluicemq.configuration.sections.authentication import HttpSection
 from sluicemq.identity.answers import Rules
 from sluicemq.identity.providers.bounded_http import BoundedHttp
@@ -35,9 +34,7 @@ class HttpSettings(HttpSection):
         try:
             headers = json.loads(secret.get_secret_value())
         except (ValueError, RecursionError) as error:
-            raise ValueError(
-                f"the headers must be a JSON object of single-line strings ({describe_json_error(error)})"
-            ) from None
+            raise ValueError(f"the headers must be a JSON object of single-line strings ({error})") from None
         if not isinstance(headers, dict) or not all(
             isinstance(text, str) and text.isprintable() for pair in headers.items() for text in pair
         ):

@@ -33,8 +33,8 @@ def test_a_null_character_in_a_path_is_rejected(admin):
 
 def test_invalid_json_is_explained_and_not_quoted(admin):
     for body, kind, cause in (
-        ('{\n"password": "hush",\n}', "json", "line 2, column 19: remove the trailing comma"),
-        ('{"password": "hush', "json", "line 1, column 14: unterminated string"),
+        ('{\n"password": "hush",\n}', "json", "trailing comma before end of object: line 2 column 19"),
+        ('{"password": "hush', "json", "Unterminated string starting at: line 1 column 14"),
         ('{"password": "hush\\ud800"}', "json", "not valid UTF-8"),
         ("[" * 100 + "]" * 100, "json", "nested too deeply"),
         ('{"password": "hush"}', "x-www-form-urlencoded", "Content-Type: application/json"),
