@@ -10,15 +10,15 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import closing
 
-from admin.backup.barriers import router_position
-from admin.backup.groups import ApplicationGroups
-from admin.backup.logs import Logs
-from admin.cluster.integrations import current_worker
-from admin.cluster.states import ALIVE, StateReader
 from admin.errors import AdminError, KafkaUnavailableError
 from sluicemq.contracts.consumer_groups import sessions_group
 from sluicemq.formats.message_table import PROBE_KEY
-from sluicemq.kafka_io.topics import partition_count
+lazy from admin.backup.barriers import router_position
+lazy from admin.backup.groups import ApplicationGroups
+lazy from admin.backup.logs import Logs
+lazy from admin.cluster.integrations import current_worker
+lazy from admin.cluster.states import ALIVE, StateReader
+lazy from sluicemq.kafka_io.topics import partition_count
 
 SECONDS_TO_CATCH_UP = 90.0
 """A router that still runs stores its position once a minute."""

@@ -4,25 +4,21 @@ An existing Kafka topic is authoritative: it is in use, and its partition count 
 which topics should exist, and the filter behind each hashed topic name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
-from admin.cluster.downlinks import paused_if_allowed
 from admin.errors import AdminError
-from admin.kafka_errors import admin_errors
-from admin.kafka_topics import AUTOMATIC, TopicAdministration
 from sluicemq.contracts.application_shares import filter_of
 from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics, parse_topic_properties
 from sluicemq.contracts.shared_record import is_group
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.topics import canonical_filter, validate_filter
 from sluicemq.identity.changes import record_change
-
-if TYPE_CHECKING:  # the SQL libraries load only when a database is opened
-    from sluicemq.identity.shared_subscriptions import SharedSubscription, SharedSubscriptions
+lazy from admin.cluster.downlinks import paused_if_allowed
+lazy from admin.kafka_errors import admin_errors
+lazy from admin.kafka_topics import AUTOMATIC, TopicAdministration
+lazy from sluicemq.identity.errors import EntryNotFoundError
+lazy from sluicemq.identity.shared_subscriptions import SharedSubscription, SharedSubscriptions
 
 
 @dataclass(frozen=True)
@@ -206,8 +202,6 @@ class ShareEntities:
         """Record Kafka's partition count in the database, and report any change."""
         if self.stored is None:
             return
-        from sluicemq.identity.shared_subscriptions import SharedSubscription
-
         entity = SharedSubscription(filter, partitions)
         known = {subscription.filter: subscription for subscription in self.stored.list()}.get(filter)
         if known == entity:
@@ -220,8 +214,6 @@ class ShareEntities:
         """Delete a filter from the database; return whether it existed."""
         if self.stored is None:
             return False
-        from sluicemq.identity.errors import EntryNotFoundError
-
         try:
             self.stored.remove(filter)
         except EntryNotFoundError:

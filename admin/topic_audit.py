@@ -3,7 +3,6 @@
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from admin.kafka_topics import Difference, compare
 from sluicemq.contracts.kafka_topics import (
     COMPRESSION,
     MARKER_TOPICS,
@@ -23,7 +22,8 @@ from sluicemq.contracts.record_sizes import (
 from sluicemq.contracts.topic_overrides import RETENTION, SEGMENT_AGE, TopicOverrides
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
-from sluicemq.kafka_io.admin.topic_admin import TopicState
+lazy from admin.kafka_topics import Difference, compare
+lazy from sluicemq.kafka_io.admin.topic_admin import TopicState
 
 DEFAULT_PARTITIONS = 4
 """Partitions of `tbmq.msg.all` in a new cluster."""

@@ -1,7 +1,5 @@
 """Drives the console with headless Chromium and Playwright."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 

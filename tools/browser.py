@@ -1,7 +1,5 @@
 """Drives the console with headless Chromium and Playwright, for tests and benchmarks."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterator

@@ -11,11 +11,6 @@ from admin.cli.identity_database import DatabaseUrl, identity_database
 from admin.cli.imports import CsvFile, DryRun, IgnoredColumns, import_lines, print_report
 from admin.cli.listing import AsJson, Limit, Listing, Search
 from admin.errors import AdminError, UsageError
-from sluicemq.formats.system_topics import is_about_clients
-from sluicemq.identity.answers import Rules
-from sluicemq.identity.credentials import BasicCredentials, Credentials, ScramCredentials
-from sluicemq.identity.filter_rules import DENY, FILTER, WITHHOLD, split_rule
-from sluicemq.identity.patterns import CLIENT_ID, USERNAME
 from sluicemq.identity.rules import (
     Action,
     Permissions,
@@ -25,6 +20,12 @@ from sluicemq.identity.rules import (
     with_pattern,
     with_patterns,
 )
+lazy from sluicemq.formats.system_topics import is_about_clients
+lazy from sluicemq.identity.answers import Rules
+lazy from sluicemq.identity.credentials import BasicCredentials, Credentials, ScramCredentials
+lazy from sluicemq.identity.filter_rules import DENY, FILTER, WITHHOLD, split_rule
+lazy from sluicemq.identity.imports import rules_file
+lazy from sluicemq.identity.patterns import CLIENT_ID, USERNAME
 
 app = typer.Typer(help="List, add, import, remove and check rules of credentials.", no_args_is_help=True)
 
@@ -135,8 +136,6 @@ def import_rules(
     file: CsvFile, database: DatabaseUrl, ignored_columns: IgnoredColumns = None, dry_run: DryRun = False
 ) -> None:
     """Add rules from a CSV file (credentials, action, and filter, deny or pattern), all or nothing."""
-    from sluicemq.identity.imports import rules_file
-
     with identity_database(database) as stored:
         report = rules_file.import_rules(
             stored.credentials, import_lines(file), dry_run=dry_run, ignored_columns=ignored_columns or ()

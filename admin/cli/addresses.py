@@ -1,7 +1,7 @@
 """HOST:PORT as an option's value."""
 
 from admin.errors import UsageError
-from sluicemq.telemetry.addresses import parse_listen
+lazy from sluicemq.telemetry.addresses import parse_listen
 
 
 def parse_address(text: str) -> tuple[str, int]:

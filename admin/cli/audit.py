@@ -1,19 +1,14 @@
 """`sluicemq audit`: list the audit trail."""
 
-from __future__ import annotations
-
 from dataclasses import asdict
-from typing import TYPE_CHECKING
 
 import typer
 
 from admin.cli.cells import plain, point_in_time
 from admin.cli.identity_database import DatabaseUrl, identity_database
 from admin.cli.listing import AsJson, Limit, Listing, Search
-from admin.formatting import assignments
-
-if TYPE_CHECKING:
-    from sluicemq.identity.audit import AuditEntry
+lazy from admin.formatting import assignments
+lazy from sluicemq.identity.audit import AuditEntry
 
 app = typer.Typer(help="Show administrators' logins and changes.", no_args_is_help=True)
 

@@ -1,7 +1,5 @@
 """Writes the changes that a command makes (`identity.changes`) to the audit trail, in the identity database."""
 
-from __future__ import annotations
-
 import functools
 import getpass
 import inspect
@@ -9,17 +7,16 @@ import os
 import socket
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, closing
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
 
 import typer
 
 from admin.cli.console import notify
 from admin.errors import AdminError
-from sluicemq.configuration.errors import ConfigurationError
-from sluicemq.identity.changes import Recorder, recording
-
-if TYPE_CHECKING:  # the SQL libraries load only when a database is opened
-    from sluicemq.identity.audit import AuditTrail
+lazy from admin.cli.identity_database import audit_days, dry_run_database, open_or_create, plain_errors
+lazy from sluicemq.configuration.errors import ConfigurationError
+lazy from sluicemq.identity.audit import CLI, AuditTrail
+lazy from sluicemq.identity.changes import Recorder, recording
 
 UNAUDITED = {
     "admin", "coordinator", "demo", "gateway", "integrate", "notebooks", "submit", "up",
@@ -64,8 +61,6 @@ def _audited(command: Callable[..., Any], action: str) -> Callable[..., Any]:
         cluster = {name: options[name] for name in ("kafka", "topic_prefix") if options.get(name)}
         with ExitStack() as stack:
             if url and options.get("dry_run") and "database" in parameters:
-                from admin.cli.identity_database import dry_run_database
-
                 options["database"] = stack.enter_context(dry_run_database(url))
             if url:
                 stack.enter_context(recording(_recorder(url, action, cluster, stack)))
@@ -81,17 +76,12 @@ def _audited(command: Callable[..., Any], action: str) -> Callable[..., Any]:
 
 def _recorder(url: str, action: str, cluster: Mapping[str, object], stack: ExitStack) -> Recorder:
     """The database is opened for the first entry, and closed with the stack."""
-    from admin.cli.identity_database import audit_days, open_or_create, plain_errors
 
     @functools.cache
     def trail() -> AuditTrail:
-        from sluicemq.identity.audit import AuditTrail
-
         return AuditTrail(stack.enter_context(closing(open_or_create(url))), audit_days())
 
     def record(summary: str, details: Mapping[str, object]) -> None:
-        from sluicemq.identity.audit import CLI
-
         try:
             with plain_errors():
                 trail().record(_user(), CLI, socket.gethostname(), action, {**details, **cluster}, summary)

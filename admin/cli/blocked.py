@@ -14,10 +14,10 @@ from admin.cli.imports import CsvFile, DryRun, IgnoredColumns, import_lines, pri
 from admin.cli.listing import AsJson, Limit, Listing, Search
 from admin.cli.tenant_options import tenant_choice
 from admin.errors import UsageError
-from sluicemq.contracts.wall_clock import epoch_ms
-from sluicemq.formats.times import duration_seconds
 from sluicemq.identity.block_list import Block, Subject, default_subject
-from sluicemq.identity.imports.blocked_file import import_blocks, parse_time
+lazy from sluicemq.contracts.wall_clock import epoch_ms
+lazy from sluicemq.formats.times import duration_seconds
+lazy from sluicemq.identity.imports.blocked_file import import_blocks, parse_time
 
 app = typer.Typer(help="List, add, import and remove blocked clients.", no_args_is_help=True)
 

@@ -5,8 +5,8 @@ from datetime import UTC, datetime
 
 from rich.text import Text
 
-from sluicemq.identity.answers import Rules
-from sluicemq.telemetry.escaping import printable
+lazy from sluicemq.identity.answers import Rules
+lazy from sluicemq.telemetry.escaping import printable
 
 
 def plain(text: str | None) -> Text:

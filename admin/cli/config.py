@@ -13,15 +13,18 @@ from admin.cli.config_option import table_flags
 from admin.cli.console import out
 from admin.cli.kafka_options import load_connection, topic_names
 from admin.cli.telemetry import read_telemetry
-from sluicemq.configuration.catalog import COMMAND_TABLES, JOB_TABLES, SETTINGS
-from sluicemq.configuration.errors import ConfigurationError
-from sluicemq.configuration.masking import masked
 from sluicemq.configuration.model import Source, upper_case_environment
-from sluicemq.configuration.named_files import check_named_files
 from sluicemq.configuration.sources import FILE_HELP, FILE_VARIABLE, environment, file_table, select_file
-from sluicemq.configuration.startup import flag_variable, reject_fatal, warn_unknown
-from sluicemq.configuration.tbmq_names import FLAG_VARIABLES, alias_in_use
-from sluicemq.configuration.unknown_names import unknown_names
+lazy from edge.gateway.errors import CertificateFilesError
+lazy from edge.gateway.settings.config import GatewayConfig
+lazy from sluicemq.configuration.catalog import COMMAND_TABLES, JOB_TABLES, SETTINGS
+lazy from sluicemq.configuration.errors import ConfigurationError
+lazy from sluicemq.configuration.masking import masked
+lazy from sluicemq.configuration.named_files import check_named_files
+lazy from sluicemq.configuration.startup import flag_variable, reject_fatal, warn_unknown
+lazy from sluicemq.configuration.tbmq_names import FLAG_VARIABLES, alias_in_use
+lazy from sluicemq.configuration.unknown_names import unknown_names
+lazy from sluicemq.identity.settings import OrderSettings
 
 app = typer.Typer(help="Inspect the settings.", no_args_is_help=True)
 
@@ -47,7 +50,7 @@ def show(
     a file that a setting names cannot be read.
     """
     select_file(config)
-    unknown = unknown_names(table_flags(context))
+    unknown = unknown_names(table_flags(context, COMMAND_TABLES))
     rows = [
         row
         for row in _rows({unknown_name.name for unknown_name in unknown})
@@ -91,10 +94,6 @@ def _text(value: Any) -> str:
 
 
 def _validate() -> None:
-    from edge.gateway.errors import CertificateFilesError  # Other commands must not wait for these imports.
-    from edge.gateway.settings.config import GatewayConfig
-    from sluicemq.identity.settings import OrderSettings
-
     usually_flags = {"node", "kafka"} - GatewayConfig.configured().keys()
     gateway = GatewayConfig.load(**dict.fromkeys(usually_flags, "unset"))
     read_telemetry(None, gateway.log_format or "text", gateway.log_level or "info")

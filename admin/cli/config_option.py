@@ -8,9 +8,9 @@ from typing import Annotated, Any
 
 import typer
 
-from sluicemq.configuration import startup
-from sluicemq.configuration.catalog import COMMAND_TABLES, SETTINGS
 from sluicemq.configuration.sources import FILE_HELP, FILE_VARIABLE
+lazy from sluicemq.configuration import startup
+lazy from sluicemq.configuration.catalog import COMMAND_TABLES, SETTINGS
 
 
 def add_config_option(app: typer.Typer, *, except_for: Collection[str] = ()) -> None:
@@ -23,7 +23,7 @@ def add_config_option(app: typer.Typer, *, except_for: Collection[str] = ()) -> 
             add_config_option(group.typer_instance)
 
 
-def table_flags(context: typer.Context, names: Collection[str] = COMMAND_TABLES) -> dict[str, set[str]]:
+def table_flags(context: typer.Context, names: Collection[str]) -> dict[str, set[str]]:
     """The valid keys of each table that belongs to a command: its flags that are not shared settings."""
     commands = getattr(context.find_root().command, "commands", {})
     tables = {

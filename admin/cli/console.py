@@ -10,7 +10,7 @@ from typing import Any
 from rich.console import Console
 from rich.text import Text
 
-from sluicemq.telemetry.escaping import printable
+lazy from sluicemq.telemetry.escaping import printable
 
 
 class _LiteralConsole(Console):

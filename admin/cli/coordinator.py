@@ -5,7 +5,12 @@ from admin.cli.node_options import NodeId, node_flags
 from admin.cli.telemetry import ListenMetrics, LogFormatName, LogLevelName, read_telemetry
 from admin.errors import AdminError, UsageError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.kafka_config.errors import KafkaIOError
+lazy from admin.node.server import run
+lazy from coordinator.config import CoordinatorConfig
+lazy from coordinator.errors import CoordinatorError
+lazy from sluicemq.kafka_config.errors import KafkaIOError
+lazy from sluicemq.stores import StoreError
+lazy from sluicemq.telemetry.logs import configure_logs
 
 
 def coordinator(
@@ -23,13 +28,6 @@ def coordinator(
     and the store. It prints `COORDINATING {json}` when it has started. Its other settings come from the environment and
     the `[gateway]` table of `--config`.
     """
-    # Imported late, so that --help does not wait for the data path's libraries.
-    from admin.node.server import run
-    from coordinator.config import CoordinatorConfig
-    from coordinator.errors import CoordinatorError
-    from sluicemq.stores import StoreError
-    from sluicemq.telemetry.logs import configure_logs
-
     telemetry = read_telemetry(listen_metrics, log_format, log_level)
     config = CoordinatorConfig.load(**node_flags(node, kafka, kafka_config, topic_prefix, telemetry))
     configure_logs(telemetry.log_format, telemetry.log_level, part="coordinator", node=config.node)

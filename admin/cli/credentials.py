@@ -18,7 +18,8 @@ from admin.cli.secret_input import PasswordStdin, read_password
 from admin.cli.tenant_options import AllTenants, MountPoint, tenant_choice
 from admin.errors import UsageError
 from sluicemq.identity.answers import ClientType, Rules
-from sluicemq.identity.credentials import (
+from sluicemq.identity.mounted_rules import RulesOnMove
+lazy from sluicemq.identity.credentials import (
     BasicCredentials,
     Credentials,
     ScramCredentials,
@@ -27,13 +28,13 @@ from sluicemq.identity.credentials import (
     public_fields,
     unproven_placeholders,
 )
-from sluicemq.identity.filter_rules import FILTER
-from sluicemq.identity.limits import with_typed_limits
-from sluicemq.identity.mount_points import typed_mount_point
-from sluicemq.identity.mounted_rules import RulesOnMove
-from sluicemq.identity.patterns import CLIENT_ID
-from sluicemq.identity.rules import syntax_warnings
-from sluicemq.identity.tenant_choice import TenantChoice, first_tenant_warnings
+lazy from sluicemq.identity.filter_rules import FILTER
+lazy from sluicemq.identity.limits import with_typed_limits
+lazy from sluicemq.identity.mount_points import typed_mount_point
+lazy from sluicemq.identity.passwords import hash_password, scram_verifiers
+lazy from sluicemq.identity.patterns import CLIENT_ID
+lazy from sluicemq.identity.rules import syntax_warnings
+lazy from sluicemq.identity.tenant_choice import TenantChoice, first_tenant_warnings
 
 app = typer.Typer(
     help="List, add, import, export, limit, disable and remove credentials of MQTT clients.",
@@ -127,8 +128,6 @@ def add(
     client_id_prefix: ClientIdPrefix = None,
 ) -> None:
     """Add credentials for a client id, a user name or both. Prompts for the password."""
-    from sluicemq.identity.passwords import hash_password
-
     if no_password and password_stdin:
         raise UsageError("--no-password and --password-stdin are mutually exclusive: give one of them.")
     rules = Rules(
@@ -196,8 +195,6 @@ def add_scram(
     client_id_prefix: ClientIdPrefix = None,
 ) -> None:
     """Add credentials for SCRAM-SHA-256 and SCRAM-SHA-512 (MQTT 5). Prompts for the password."""
-    from sluicemq.identity.passwords import scram_verifiers
-
     rules = Rules(
         _rules(publish, publish_filter, no_publish), _rules(subscribe, subscribe_filter, no_subscribe)
     )

@@ -22,7 +22,11 @@ from admin.cli.imports import (
 )
 from admin.cli.tenant_options import AllTenants, tenant_choice
 from admin.errors import AdminError
-from sluicemq.identity.changes import record_change
+lazy from sluicemq.identity.changes import record_change
+lazy from sluicemq.identity.imports.credentials_export import write_credentials
+lazy from sluicemq.identity.imports.credentials_file import import_credentials
+lazy from sluicemq.identity.imports.credentials_import import Hashing
+lazy from sluicemq.identity.imports.mosquitto import migration
 
 
 def import_csv(
@@ -40,9 +44,6 @@ def import_csv(
 
     Missing columns and empty password cells keep the stored values. Widened permissions are listed.
     """
-    from sluicemq.identity.imports.credentials_file import import_credentials
-    from sluicemq.identity.imports.credentials_import import Hashing
-
     with identity_database(database) as stored:
         report = import_credentials(
             stored.credentials,
@@ -75,8 +76,6 @@ def import_mosquitto(
     dry_run: DryRun = False,
 ) -> None:
     """Add or update users from a Mosquitto password file, all or nothing. Devices keep their passwords."""
-    from sluicemq.identity.imports.mosquitto import migration
-
     passwords = import_lines(password_file)
     rules = import_lines(acl) if acl else None
     with identity_database(database) as stored:
@@ -98,8 +97,6 @@ def export_csv(
     ] = False,
 ) -> None:
     """Write all credentials as CSV that `import` reads and that is safe to open in a spreadsheet."""
-    from sluicemq.identity.imports.credentials_export import write_credentials
-
     destination = _utf8_stdout() if file is None or file == Path("-") else _new_private_file(file)
     with identity_database(database) as stored, destination as output:
         count = write_credentials(stored.credentials.scan(), output, with_hashes=with_hashes)

@@ -19,11 +19,14 @@ from admin.cli.kafka_options import (
     topic_names,
     topic_overrides,
 )
-from admin.demo.readings import Reading, first_readings
-from admin.demo.topics import random_prefix, temporary_topics
 from admin.errors import AdminError
-from admin.stack.embedded import Stack, StackOptions, embedded_stack
-from sluicemq.formats.message_topics import DEFAULT_PREFIX
+lazy from admin.demo.readings import Reading, first_readings
+lazy from admin.demo.replay import RoamingScript, deliveries_of, replay
+lazy from admin.demo.report import closing_line, closing_table, latency_table, pause_line, shown_progress
+lazy from admin.demo.roaming import Stage
+lazy from admin.demo.topics import random_prefix, temporary_topics
+lazy from admin.stack.embedded import Stack, StackOptions, embedded_stack
+lazy from sluicemq.formats.message_topics import DEFAULT_PREFIX
 
 _DEVICE, _APPLICATION = "roaming", "application"
 """Client ids of the persistent sessions."""
@@ -94,11 +97,6 @@ def _run_on_new_stack(readings: list[Reading], rate: int, options: StackOptions)
 
 def _run(readings: list[Reading], rate: int, stack: Stack) -> bool:
     """Replay and print the results; return whether all checks passed."""
-    # Imported late, so that --help stays fast.
-    from admin.demo.replay import RoamingScript, deliveries_of, replay
-    from admin.demo.report import closing_line, closing_table, latency_table, pause_line, shown_progress
-    from admin.demo.roaming import Stage
-
     notify("Waiting for the sink, whose start would slow the replay")
     stack.wait_ready("sink", _START_SECONDS)
     gw1, gw2, edge = stack.mqtt

@@ -10,6 +10,14 @@ from admin.cli.kafka_options import KafkaConfig, KafkaServers
 from admin.cli.node_options import NodeId, node_flags
 from admin.cli.telemetry import ListenMetrics, LogFormatName, LogLevelName, read_telemetry
 from admin.errors import AdminError, UsageError
+lazy from admin.node.server import run
+lazy from coordinator.errors import CoordinatorError
+lazy from edge.gateway.errors import GatewayError
+lazy from edge.gateway.settings.config import GatewayConfig
+lazy from sluicemq.identity.errors import IdentityError
+lazy from sluicemq.kafka_config.errors import KafkaIOError
+lazy from sluicemq.stores import StoreError
+lazy from sluicemq.telemetry.logs import configure_logs
 
 log = logging.getLogger(__name__)
 
@@ -73,16 +81,6 @@ def gateway(
     It accepts MQTT 3.1, 3.1.1 and 5.0 clients and prints `LISTENING {json}` when it does. Its other settings come from
     the environment and `--config`; `sluicemq config show` lists them.
     """
-    # Imported late, so that --help does not wait for the data path's libraries.
-    from admin.node.server import run
-    from coordinator.errors import CoordinatorError
-    from edge.gateway.errors import GatewayError
-    from edge.gateway.settings.config import GatewayConfig
-    from sluicemq.identity.errors import IdentityError
-    from sluicemq.kafka_config.errors import KafkaIOError
-    from sluicemq.stores import StoreError
-    from sluicemq.telemetry.logs import configure_logs
-
     telemetry = read_telemetry(listen_metrics, log_format, log_level)
     given = node_flags(node, kafka, kafka_config, topic_prefix, telemetry) | {"role": role}
     if spool is not None:

@@ -15,12 +15,12 @@ from admin.cli.cells import plain
 from admin.cli.console import notify, out
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
 from admin.errors import AdminError, UsageError
-from admin.stack.spark_submit import submit_command, submit_environment
-from sluicemq.configuration.startup import configured_text
-from sluicemq.formats.errors import TopicError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.formats.topics import validate_filter
-from sluicemq.kafka_config.connection import CONFIG_VARIABLE
+lazy from admin.stack.spark_submit import submit_command, submit_environment
+lazy from sluicemq.configuration.startup import configured_text
+lazy from sluicemq.formats.errors import TopicError
+lazy from sluicemq.formats.topics import validate_filter
+lazy from sluicemq.kafka_config.connection import CONFIG_VARIABLE
 
 app = typer.Typer(help="Check the router's transformations and rules.", no_args_is_help=True)
 

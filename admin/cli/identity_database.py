@@ -1,28 +1,24 @@
 """The `--database` option, and opening the identity database for a subcommand."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from contextlib import contextmanager
-from dataclasses import dataclass
+from contextlib import closing, contextmanager
 from tempfile import TemporaryDirectory
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
 
 import typer
 
 from admin.cli.console import notify
 from admin.errors import AdminError, UsageError
-from sluicemq.configuration.sections.shared import AdminSection
-from sluicemq.identity.errors import DatabaseUrlError, IdentityError, InvalidError
-
-if TYPE_CHECKING:  # the SQL libraries load only when a database is opened
-    from sluicemq.identity.audit import AuditTrail
-    from sluicemq.identity.blocked import BlockedClients
-    from sluicemq.identity.database import Database
-    from sluicemq.identity.shared_subscriptions import SharedSubscriptions
-    from sluicemq.identity.stored_credentials import StoredCredentials
-    from sluicemq.identity.unauthorized import UnauthorizedClients
-    from sluicemq.identity.users import Users
+lazy from sluicemq.configuration.sections.shared import AdminSection
+lazy from sluicemq.identity.audit import AuditTrail
+lazy from sluicemq.identity.blocked import BlockedClients
+lazy from sluicemq.identity.database import Database, open_database
+lazy from sluicemq.identity.engine import is_new, location, needs_migration
+lazy from sluicemq.identity.errors import DatabaseUrlError, IdentityError, InvalidError
+lazy from sluicemq.identity.shared_subscriptions import SharedSubscriptions
+lazy from sluicemq.identity.stored_credentials import StoredCredentials
+lazy from sluicemq.identity.unauthorized import UnauthorizedClients
+lazy from sluicemq.identity.users import Users
 
 _OPTION: Any = typer.Option(
     "--database",
@@ -35,16 +31,16 @@ DatabaseUrl = Annotated[str, _OPTION]
 OptionalDatabaseUrl = Annotated[str | None, _OPTION]
 
 
-@dataclass(frozen=True)
 class Repositories:
     """The repositories of the identity database."""
 
-    credentials: StoredCredentials
-    users: Users
-    blocked: BlockedClients
-    unauthorized: UnauthorizedClients
-    shared: SharedSubscriptions
-    audit: AuditTrail
+    def __init__(self, database: Database) -> None:
+        self.credentials = StoredCredentials(database)
+        self.users = Users(database)
+        self.blocked = BlockedClients(database)
+        self.unauthorized = UnauthorizedClients(database)
+        self.shared = SharedSubscriptions(database)
+        self.audit = AuditTrail(database, audit_days())
 
 
 @contextmanager
@@ -55,33 +51,12 @@ def identity_database(url: str) -> Iterator[Repositories]:
         UsageError: The URL or a value used in the block is invalid.
         AdminError: The database is unavailable, or a record is missing or already exists.
     """
-    from sluicemq.identity.audit import AuditTrail
-    from sluicemq.identity.blocked import BlockedClients
-    from sluicemq.identity.shared_subscriptions import SharedSubscriptions
-    from sluicemq.identity.stored_credentials import StoredCredentials
-    from sluicemq.identity.unauthorized import UnauthorizedClients
-    from sluicemq.identity.users import Users
-
-    with plain_errors():
-        database = open_or_create(url)
-        try:
-            yield Repositories(
-                StoredCredentials(database),
-                Users(database),
-                BlockedClients(database),
-                UnauthorizedClients(database),
-                SharedSubscriptions(database),
-                AuditTrail(database, audit_days()),
-            )
-        finally:
-            database.close()
+    with plain_errors(), closing(open_or_create(url)) as database:
+        yield Repositories(database)
 
 
 def open_or_create(url: str) -> Database:
     """Like `open_database`, but it says if the database is new, because the URL may be mistyped."""
-    from sluicemq.identity.database import open_database
-    from sluicemq.identity.engine import is_new, location
-
     was_missing = is_new(url)
     database = open_database(url)
     if was_missing:
@@ -92,9 +67,6 @@ def open_or_create(url: str) -> Database:
 @contextmanager
 def dry_run_database(url: str) -> Iterator[str]:
     """The URL for a dry run: that of a temporary database, if opening the given one would create it."""
-    from sluicemq.identity.database import open_database
-    from sluicemq.identity.engine import is_new, location, needs_migration
-
     with plain_errors():
         exists = not is_new(url)
         if exists and needs_migration(url):

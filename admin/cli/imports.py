@@ -11,10 +11,10 @@ import typer
 
 from admin.cli.console import notify
 from admin.errors import AdminError, UsageError
-from sluicemq.formats.text_files import TextFileError, stream_lines
-from sluicemq.identity.imports.csv_rows import MAX_ROW_LENGTH
-from sluicemq.identity.imports.import_report import ImportReport
-from sluicemq.telemetry.escaping import printable
+lazy from sluicemq.formats.text_files import TextFileError, stream_lines
+lazy from sluicemq.identity.imports.csv_rows import MAX_ROW_LENGTH
+lazy from sluicemq.identity.imports.import_report import ImportReport
+lazy from sluicemq.telemetry.escaping import printable
 
 CsvFile = Annotated[Path, typer.Argument(help="A CSV file with a header.", exists=True, dir_okay=False)]
 DryRun = Annotated[bool, typer.Option("--dry-run", help="Validate and report, but store nothing.")]

@@ -14,7 +14,7 @@ from rich.table import Table
 from rich.text import Text
 
 from admin.cli.console import notify, out
-from sluicemq.identity.imports.disk_collections import DiskList
+lazy from sluicemq.identity.imports.disk_collections import DiskList
 
 Search = Annotated[
     str,

@@ -9,9 +9,9 @@ import typer
 from admin.cli.commands import Commands
 from admin.cli.console import notify, out
 from admin.errors import AdminError, UsageError
-from sluicemq.configuration.errors import ConfigurationError
-from sluicemq.kafka_config.errors import KafkaConfigError, KafkaIOError
 from sluicemq.telemetry.background import exiting_on_failure
+lazy from sluicemq.configuration.errors import ConfigurationError
+lazy from sluicemq.kafka_config.errors import KafkaConfigError, KafkaIOError
 
 app = typer.Typer(
     name="sluicemq",

@@ -1,8 +1,6 @@
 """`sluicemq messages`: query the message store, which sinks/messages writes."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 from rich.table import Column, Table
@@ -12,9 +10,9 @@ from admin.cli.cells import plain, point_in_time
 from admin.cli.console import out
 from admin.cli.times import parse_time
 from admin.errors import AdminError, UsageError
-
-if TYPE_CHECKING:  # the SQL libraries load only when a database is opened
-    from sluicemq.stores.messages import FoundMessage, MessageRange
+lazy from sluicemq.formats.errors import TopicError
+lazy from sluicemq.stores import StoreError, StoreUrlError
+lazy from sluicemq.stores.messages import FoundMessage, MessageRange, MessageStore
 
 _PREVIEW_CHARS = 80
 """Payload characters shown in the table."""
@@ -53,8 +51,6 @@ def messages(
     ] = False,
 ) -> None:
     """List stored messages, ordered by offset for a topic and by time for a wildcard filter."""
-    from sluicemq.stores.messages import MessageRange
-
     wanted = MessageRange(
         filter,
         from_offset,
@@ -77,10 +73,6 @@ def messages(
 
 
 def _query(url: str, wanted: MessageRange) -> list[FoundMessage]:
-    from sluicemq.formats.errors import TopicError
-    from sluicemq.stores import StoreError, StoreUrlError
-    from sluicemq.stores.messages import MessageStore
-
     try:
         store = MessageStore(url)
         try:

@@ -6,7 +6,7 @@ from typing import Annotated, Any
 import typer
 
 from admin.cli.kafka_options import load_connection, topic_overrides
-from sluicemq.telemetry.settings import TelemetrySettings
+lazy from sluicemq.telemetry.settings import TelemetrySettings
 
 NodeId = Annotated[
     str,

@@ -13,7 +13,7 @@ import typer
 from admin.cli.console import notify
 from admin.cli.up import STOP_SIGNALS, StopRequested, request_stop, stack_json
 from admin.errors import AdminError, UsageError
-from admin.stack.embedded import Stack, StackOptions, embedded_stack
+lazy from admin.stack.embedded import Stack, StackOptions, embedded_stack
 
 FOLDER = Path(__file__).parents[2] / "notebooks"
 STACK_VARIABLE = "SLUICEMQ_STACK"

@@ -5,8 +5,8 @@ from typing import Annotated
 import typer
 
 from admin.errors import UsageError
-from sluicemq.contracts.ordering import OrderingRules
-from sluicemq.formats.errors import ContractError
+lazy from sluicemq.contracts.ordering import OrderingRules
+lazy from sluicemq.formats.errors import ContractError
 
 OrderingRule = Annotated[
     list[str] | None,

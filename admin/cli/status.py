@@ -3,28 +3,27 @@
 It reads Kafka directly, so troubleshooting needs neither an API token nor a running API server.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import threading
 from contextlib import suppress
 from dataclasses import asdict
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
+lazy from rich.live import Live
 
 from admin.cli.console import out
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
 from admin.errors import AdminError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-
-if TYPE_CHECKING:
-    from admin.cli.status_page import Page
-    from admin.cluster.cluster import ObservedCluster
-    from admin.cluster.nodes import Node, RouterDetails
-    from admin.cluster.overview import Overview
-    from sluicemq.kafka_io import KafkaConnection
+lazy from admin.cli.status_page import Page
+lazy from admin.cli.tenants import TenantPage, observed, tenant_named
+lazy from admin.clients.errors import ClusterError
+lazy from admin.cluster.cluster import ClusterSettings, ObservedCluster, open_cluster
+lazy from admin.cluster.nodes import Node, RouterDetails, nodes_of, router_of
+lazy from admin.cluster.overview import Overview
+lazy from sluicemq.kafka_io import KafkaConnection
 
 
 def status(
@@ -54,8 +53,6 @@ def status(
 
     With --once or --json, the exit status is 1 if there is any warning.
     """
-    from admin.cluster.cluster import ClusterSettings, open_cluster
-
     states = [topic_names(topic_prefix).states]
     forgets = any(name is not None for name in (forget_sink, forget_router, forget_integration))
     connection = checked_connection(kafka, kafka_config, read=states, write=states if forgets else ())
@@ -76,10 +73,6 @@ def _of_tenant(
     kafka: KafkaConnection, topic_prefix: str, tenant: str, interval: float | None, *, as_json: bool
 ) -> None:
     """Without an `interval`, print it once."""
-    from rich.live import Live
-
-    from admin.cli.tenants import TenantPage, observed, tenant_named
-
     name = tenant_named(tenant)
     with observed(kafka, topic_prefix) as sources:
         page = TenantPage(name, *sources)
@@ -98,8 +91,6 @@ def _of_tenant(
 
 
 def _forget(cluster: ObservedCluster, sink: str | None, router: str | None, integration: str | None) -> None:
-    from admin.clients.errors import ClusterError
-
     try:
         if sink is not None:
             cluster.forget_sink(sink)
@@ -112,8 +103,6 @@ def _forget(cluster: ObservedCluster, sink: str | None, router: str | None, inte
 
 
 def _once(cluster: ObservedCluster, *, as_json: bool) -> None:
-    from admin.cli.status_page import Page
-
     found, nodes, router = _sample(cluster)  # once, so that the exit status matches the output
     if as_json:
         shown = {
@@ -131,8 +120,6 @@ def _once(cluster: ObservedCluster, *, as_json: bool) -> None:
 
 
 def _live(cluster: ObservedCluster, interval: float) -> None:
-    from rich.live import Live
-
     cluster.overview()  # fail before switching to the alternate screen
     page = _page(cluster)
     tick = threading.Event()
@@ -146,15 +133,11 @@ def _live(cluster: ObservedCluster, interval: float) -> None:
 
 
 def _page(cluster: ObservedCluster) -> Page:
-    from admin.cli.status_page import Page
-
     page = Page()
     page.take(*_sample(cluster))
     return page
 
 
 def _sample(cluster: ObservedCluster) -> tuple[Overview, list[Node], RouterDetails]:
-    from admin.cluster.nodes import nodes_of, router_of
-
     view = cluster.states.view
     return cluster.overview(), nodes_of(view), router_of(view)

@@ -9,10 +9,10 @@ import typer
 from admin.cli.console import notify
 from admin.cli.kafka_options import Devices
 from admin.errors import AdminError, UsageError
-from admin.stack.spark_submit import require_spark
 from admin.stack.submission import Job, build_submission, has_remote_driver, job_help, spark_warning
-from admin.stack.submit_arguments import split_arguments
-from sluicemq.configuration.startup import configured_flag, configured_text, load_configuration
+lazy from admin.stack.spark_submit import require_spark
+lazy from admin.stack.submit_arguments import split_arguments
+lazy from sluicemq.configuration.startup import configured_flag, configured_text, load_configuration
 
 CONTEXT_SETTINGS = {"allow_extra_args": True, "ignore_unknown_options": True}
 

@@ -6,7 +6,7 @@ import typer
 
 from admin.cli.identity_database import plain_errors
 from admin.errors import UsageError
-from sluicemq.identity.tenant_choice import TenantChoice
+lazy from sluicemq.identity.tenant_choice import TenantChoice
 
 MountPoint = Annotated[
     str | None,

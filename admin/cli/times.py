@@ -1,7 +1,7 @@
 """Reads the times that options name."""
 
 from admin.errors import UsageError
-from sluicemq.formats.times import time_or_age, unix_ms
+lazy from sluicemq.formats.times import time_or_age, unix_ms
 
 
 def parse_time(given: str | None, option: str) -> int | None:

@@ -10,9 +10,9 @@ import typer
 
 from admin.cli.kafka_options import TopicPrefix, topic_names
 from admin.errors import UsageError
-from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.kafka_io.admin.acls import edge_acls
+lazy from sluicemq.formats.errors import ContractError
+lazy from sluicemq.kafka_io.admin.acls import edge_acls
 
 
 def acls(

@@ -1,9 +1,7 @@
 """`sluicemq unauthorized`: clients rejected in the last three days."""
 
-from __future__ import annotations
-
 from dataclasses import asdict
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 from rich.text import Text
@@ -13,9 +11,7 @@ from admin.cli.console import notify
 from admin.cli.identity_database import DatabaseUrl, identity_database
 from admin.cli.listing import AsJson, Listing, Search
 from admin.errors import AdminError
-
-if TYPE_CHECKING:
-    from sluicemq.identity.unauthorized import Unauthorized
+lazy from sluicemq.identity.unauthorized import Unauthorized
 
 app = typer.Typer(help="List rejected clients and the reasons.", no_args_is_help=True)
 

@@ -29,17 +29,17 @@ from admin.cli.kafka_options import (
 )
 from admin.cli.ordering_option import OrderingRule, ordering_rules
 from admin.errors import PartError, UsageError
-from admin.stack.administration import Administration, can_administrate
-from admin.stack.embedded import Stack, StackOptions, embedded_stack
-from admin.stack.growing import grow_stack
-from admin.stack.health_watch import watching_health
 from admin.stack.kafka import HEAP_MIB
-from sluicemq.configuration.sources import file_path
 from sluicemq.formats.archive import ArchiveFormat
-from sluicemq.formats.errors import TopicError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.formats.patterns import TopicPattern
 from sluicemq.telemetry.disk_reserve import RESERVE_MIB, RESERVE_VARIABLE
+lazy from admin.stack.administration import Administration, can_administrate
+lazy from admin.stack.embedded import Stack, StackOptions, embedded_stack
+lazy from admin.stack.growing import grow_stack
+lazy from admin.stack.health_watch import watching_health
+lazy from sluicemq.configuration.sources import file_path
+lazy from sluicemq.formats.errors import TopicError
+lazy from sluicemq.formats.patterns import TopicPattern
 
 ADMINISTRATION_PORT = 8083
 WEBSOCKET_PORT = 8084

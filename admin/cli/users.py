@@ -1,8 +1,6 @@
 """`sluicemq users`: manage the users of the web console and HTTP API."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
@@ -12,9 +10,7 @@ from admin.cli.identity_database import DatabaseUrl, identity_database
 from admin.cli.listing import AsJson, Limit, Listing, Search
 from admin.cli.secret_input import PasswordStdin, read_password
 from sluicemq.identity.roles import UserRole
-
-if TYPE_CHECKING:
-    from sluicemq.identity.users import User
+lazy from sluicemq.identity.users import User
 
 app = typer.Typer(
     help="Manage users of the web console and HTTP API. There is no default user or password.",

@@ -5,10 +5,10 @@ from dataclasses import dataclass
 
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.stores import StoreError, open_store
-from sluicemq.stores.historical import StatisticsStore
-from sluicemq.stores.messages import MessageStore
 from sluicemq.stores.port import Store
 from sluicemq.stores.store_id import IdentifiedStore
+lazy from sluicemq.stores.historical import StatisticsStore
+lazy from sluicemq.stores.messages import MessageStore
 
 Positions = Callable[[Iterable[int]], dict[int, int | None]]
 """Partitions → the next offset of each; None if nothing is stored."""

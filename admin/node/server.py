@@ -15,14 +15,15 @@ import uvloop
 from coordinator.config import CoordinatorConfig
 from edge.gateway.errors import LeaseExpiredError
 from edge.gateway.listeners.listeners import Listeners
-from edge.gateway.offline.edge import SpoolingEdge
-from edge.gateway.remote_edge import RemoteEdge, create_edge
+from edge.gateway.remote_edge import create_edge
 from edge.gateway.sessions.drain import Drain
 from edge.gateway.settings.config import GatewayConfig
 from sluicemq.contracts.state_record import COORDINATOR, EDGE
 from sluicemq.telemetry.background import crash, exiting_on_failure, watched
 from sluicemq.telemetry.node.indicators import Indicators
 from sluicemq.telemetry.node.observed import Observed
+lazy from admin.node.combined import Gateway
+lazy from coordinator.coordinator import Coordinator
 
 log = logging.getLogger(__name__)
 
@@ -112,21 +113,13 @@ async def _run_incarnation(config: NodeConfig, shutdown: AsyncExitStack, drains:
 async def _start(
     config: NodeConfig, on_fatal: Callable[[Exception], None], shutdown: AsyncExitStack, drains: list[Drain]
 ) -> Indicators:
-    """The imports are late so that an edge loads neither the coordinator nor the store libraries."""
-    node: RemoteEdge | SpoolingEdge | Gateway
+    """Lazy imports keep the coordinator and the store libraries out of an edge."""
     if isinstance(config, CoordinatorConfig):
-        from coordinator.coordinator import Coordinator
-
         coordinator = Coordinator(config, on_fatal)
         shutdown.push_async_callback(coordinator.stop)
         await coordinator.start()
         return coordinator.indicators
-    if config.role == EDGE:
-        node = create_edge(config, on_fatal)
-    else:
-        from admin.node.combined import Gateway
-
-        node = Gateway(config, on_fatal)
+    node = create_edge(config, on_fatal) if config.role == EDGE else Gateway(config, on_fatal)
     shutdown.push_async_callback(node.stop)
     await node.start()
     reload_on_hangup(node.edge.listeners)

@@ -11,6 +11,9 @@ from admin.stack.child_call import call_in_child
 from admin.stack.ports import free_ports, require_free
 from admin.stack.supervisor import Part
 from sluicemq.telemetry.addresses import address_text
+lazy from sluicemq.identity.database import open_database
+lazy from sluicemq.identity.errors import IdentityError
+lazy from sluicemq.identity.users import Users
 
 STARTED = "LISTENING"
 """Printed, followed by JSON, when the server accepts connections."""
@@ -69,10 +72,6 @@ def administration_at(host: str, port: int, database: str) -> Administration:
 
 
 def _has_users(url: str) -> bool:
-    from sluicemq.identity.database import open_database
-    from sluicemq.identity.errors import IdentityError
-    from sluicemq.identity.users import Users
-
     try:
         with closing(open_database(url)) as database:
             return Users(database).count() > 0

@@ -16,6 +16,9 @@ from admin.stack.spark_submit import submit_command, submit_environment
 from admin.stack.supervisor import Part
 from sluicemq.formats.archive import ArchiveFormat
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
+lazy from sluicemq.stores import StoreError, open_store
+lazy from sluicemq.stores.historical import StatisticsStore
+lazy from sluicemq.stores.messages import MessageStore
 
 STARTED = "SINK STARTED"
 """Printed when the job's queries are running."""
@@ -90,10 +93,6 @@ def check_stores(store: str | None, message_store: str | None, statistics_store:
 
 
 def _open_stores(store: str | None, message_store: str | None, statistics_store: str | None) -> None:
-    from sluicemq.stores import StoreError, open_store
-    from sluicemq.stores.historical import StatisticsStore
-    from sluicemq.stores.messages import MessageStore
-
     try:
         if store:
             open_store(store).close()

@@ -21,11 +21,11 @@ from admin.stack.spark_submit import (
     spark_environment,
 )
 from admin.stack.submit_arguments import SubmitArguments, read_properties, split_arguments
-from sluicemq.configuration.startup import configured_text
 from sluicemq.contracts.sizing import DEFAULT_HEAP_MIB
 from sluicemq.formats.archive import ArchiveFormat
 from sluicemq.kafka_config.connection import CONFIG_VARIABLE, KafkaConnection
 from sluicemq.kafka_config.errors import KafkaConfigError
+lazy from sluicemq.configuration.startup import configured_text
 
 
 class Job(StrEnum):

@@ -1,9 +1,6 @@
 """Passes each event of a connection to the component that handles it."""
 
-from __future__ import annotations
-
 from functools import partial
-from typing import TYPE_CHECKING
 
 from edge.gateway.admission.admission import ConnectAdmission
 from edge.gateway.connections.connection import Connection
@@ -30,10 +27,8 @@ from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
 from sluicemq.formats.headers import USER_PROPERTY_BYTES
 from sluicemq.telemetry.stall_watchdog import StallWatchdog
-
-if TYPE_CHECKING:
-    from edge.gateway.access.access import Access
-    from edge.gateway.access.retried_access import RetriedAccess
+lazy from edge.gateway.access.access import Access
+lazy from edge.gateway.access.retried_access import RetriedAccess
 
 _CONNECTION_BYTES = 4_096  # approximate memory of a connection without its backlog and will
 

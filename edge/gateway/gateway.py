@@ -1,11 +1,8 @@
 """The edge role, assembled in dependency order. It is the same with either link."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import AsyncExitStack
 from functools import partial
-from typing import TYPE_CHECKING
 
 from edge.gateway.admission.admission import ConnectAdmission
 from edge.gateway.connection_events import ConnectionEvents
@@ -35,10 +32,8 @@ from sluicemq.telemetry.announcements import announce
 from sluicemq.telemetry.disk_reserve import DiskReserve
 from sluicemq.telemetry.node.indicators import Indicators, admission_indicators, quota_indicators
 from sluicemq.telemetry.stall_watchdog import StallWatchdog, freeze_limit
-
-if TYPE_CHECKING:
-    from edge.gateway.access.access import Access
-    from edge.gateway.access.retried_access import RetriedAccess
+lazy from edge.gateway.access.access import Access, open_access
+lazy from edge.gateway.access.retried_access import RetriedAccess
 
 
 class Edge:
@@ -185,9 +180,6 @@ class Edge:
         config = self.context.config
         if not config.checks_clients:
             return None
-        from edge.gateway.access.access import open_access
-        from edge.gateway.access.retried_access import RetriedAccess
-
         tenant_rates = TenantRates(self.context.link)
 
         def accept(connection: Connection, event: ConnectReceived) -> None:

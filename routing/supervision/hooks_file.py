@@ -5,8 +5,6 @@ edit is no rollover: the running query stops, and the next one keeps the replace
 stopped one may have read.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable

@@ -8,6 +8,7 @@ from pathlib import Path
 from sluicemq.configuration.errors import ConfigurationError
 from sluicemq.configuration.sources import FILE_HELP
 from sluicemq.telemetry.escaping import printable
+lazy from sluicemq.configuration import startup  # Spark's Python workers must not load pydantic.
 
 
 def parse_configured(
@@ -24,9 +25,6 @@ def parse_configured(
         table: The file's table for the remaining flags, if the job has one.
         variables: Flags that stand for another setting than their name says, with its variable.
     """
-    # Spark's Python workers import the jobs' modules, and must not load pydantic for that.
-    from sluicemq.configuration import startup
-
     words = list(sys.argv[1:] if arguments is None else arguments)
     flags = {action.dest: action.option_strings[-1] for action in parser._actions if action.nargs != 0}
     shared = {

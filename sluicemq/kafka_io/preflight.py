@@ -17,6 +17,7 @@ from sluicemq.kafka_config.timeouts import round_trip
 from sluicemq.kafka_io.admin.acls import missing_group_acls, missing_topic_acls, missing_transaction_acls
 from sluicemq.kafka_io.clients import READER_GROUP, new_admin
 from sluicemq.kafka_io.shared_clients import shared_clients
+lazy from sluicemq.kafka_io.admin.oauth import fetch_token
 
 log = logging.getLogger(__name__)
 
@@ -49,8 +50,6 @@ def check_access(
             "Ignoring these properties of %s: %s", connection.config_file, ", ".join(connection.ignored)
         )
     if isinstance(connection.login, OAuthLogin):
-        from sluicemq.kafka_io.admin.oauth import fetch_token  # only OAuth needs an HTTP client
-
         try:
             fetch_token(connection.login)
         except KafkaNotReadyError as error:

@@ -30,6 +30,7 @@ from sluicemq.kafka_config.connection import Kafka, resolve
 from sluicemq.kafka_config.errors import KafkaConfigError, KafkaNotReadyError
 from sluicemq.kafka_config.timeouts import START_SECONDS
 from sluicemq.kafka_io.shared_clients import shared_clients
+lazy from sluicemq.configuration.startup import configured_text  # Spark's workers must not load pydantic.
 
 log = logging.getLogger(__name__)
 
@@ -62,10 +63,6 @@ class TopicRejectedError(KafkaNotReadyError):
 
 def configured_overrides(retention: str | None = None) -> TopicOverrides:
     """Those of `retention` or `SLUICEMQ_RETENTION`, then of `SLUICEMQ_TOPIC_CONFIG`; raises KafkaConfigError."""
-    from sluicemq.configuration.startup import (
-        configured_text,  # Spark's Python workers must not load pydantic.
-    )
-
     try:
         kept = TopicOverrides.keeping(retention or configured_text(RETENTION_VARIABLE))
     except ContractError as error:

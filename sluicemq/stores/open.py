@@ -7,6 +7,10 @@ from urllib.parse import urlsplit, urlunsplit
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.stores.errors import StoreUrlError
 from sluicemq.stores.port import READER_LIMITS, Limits, Store
+lazy from sluicemq.stores.redis import RedisStore
+lazy from sluicemq.stores.redis_client import connect
+lazy from sluicemq.stores.sql import SqlStore
+lazy from sluicemq.stores.sql_engine import create
 
 REDIS_SCHEMES = (
     "redis", "rediss", "redis+sentinel", "rediss+sentinel", "redis+cluster", "rediss+cluster",
@@ -40,13 +44,7 @@ def open_store(
     """
     scheme = require_known_scheme(url)
     if scheme in REDIS_SCHEMES:
-        from sluicemq.stores.redis import RedisStore
-        from sluicemq.stores.redis_client import connect
-
         return RedisStore(connect(url, shown(url)), shown(url), prefix, limits, clock)
-    from sluicemq.stores.sql import SqlStore
-    from sluicemq.stores.sql_engine import create
-
     return SqlStore(create(url, shown(url)), shown(url), limits, clock)
 
 

@@ -4,18 +4,14 @@ Background work retries the failures that it expects. Work for a single client h
 client can end a node.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, NoReturn
-
-if TYPE_CHECKING:
-    import asyncio
-    from concurrent.futures import Future
+from typing import Any, NoReturn
+lazy import asyncio
+lazy from concurrent.futures import Future
 
 log = logging.getLogger(__name__)
 

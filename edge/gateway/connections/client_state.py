@@ -1,7 +1,5 @@
 """What the edge's components know about the client of one connection."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING, Any, Protocol

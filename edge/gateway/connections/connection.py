@@ -4,8 +4,6 @@ It moves bytes and events between the transport (TCP, or TLS or WebSocket over i
 keeps the core's deadline, and applies back-pressure both ways. It knows no Kafka and decides nothing about MQTT.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

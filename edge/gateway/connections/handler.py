@@ -1,7 +1,5 @@
 """The events that a connection passes to the rest of the edge."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Protocol
 
 from edge.mqtt.events import (

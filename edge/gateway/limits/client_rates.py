@@ -1,7 +1,5 @@
 """Attaches rate limits to accepted connections."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from typing import TYPE_CHECKING

@@ -3,8 +3,6 @@
 They wait in the same queues as for the in-flight window, so order and memory bounds are unchanged.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from typing import TYPE_CHECKING

@@ -3,8 +3,6 @@
 Invalid files never replace valid ones, so writing the certificate before its key causes no outage.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import ssl
@@ -12,16 +10,16 @@ import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from pydantic import SecretStr
+lazy from cryptography.x509 import Certificate
 
 from edge.gateway.errors import CertificateFilesError
 from edge.gateway.listeners.validity import Validity
 from sluicemq.configuration.sections.listeners import ClientAuth
-
-if TYPE_CHECKING:
-    from cryptography.x509 import Certificate
+lazy from edge.gateway.listeners.client_chains import ClientChains
+lazy from edge.gateway.listeners.pem_files import certificates_in, lists_in
+lazy from edge.gateway.listeners.revocations import Revocations
 
 log = logging.getLogger(__name__)
 
@@ -144,11 +142,6 @@ class Certificates:
 
 def _inspect(listener: str, files: CertificateFiles, context: ssl.SSLContext) -> _Validities:
     """Check what OpenSSL has loaded without checking, and have the context do so for clients' chains."""
-    # Only nodes with TLS pay for loading `cryptography`.
-    from edge.gateway.listeners.client_chains import ClientChains
-    from edge.gateway.listeners.pem_files import certificates_in, lists_in
-    from edge.gateway.listeners.revocations import Revocations
-
     paths = files.public
     try:
         found = {"certificate": _by_subject(certificates_in(files.certificate))}

@@ -1,9 +1,6 @@
 """Assembles an edge's indicators and reports them."""
 
-from __future__ import annotations
-
 from collections.abc import Sized
-from typing import TYPE_CHECKING
 
 from edge.gateway.access.exposure import Exposure
 from edge.gateway.context import EdgeContext
@@ -17,10 +14,8 @@ from sluicemq.kafka_config.timeouts import round_trip
 from sluicemq.telemetry.health import degraded
 from sluicemq.telemetry.node.indicators import Indicators, round_trip_indicators
 from sluicemq.telemetry.node.status_reporter import StatusReporter
-
-if TYPE_CHECKING:  # it loads the identity libraries
-    from edge.gateway.access.access import Access
-    from edge.gateway.access.retried_access import RetriedAccess
+lazy from edge.gateway.access.access import Access
+lazy from edge.gateway.access.retried_access import RetriedAccess
 
 
 class Monitoring:

@@ -1,9 +1,6 @@
 """Decides which publishes and wills a client may send."""
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING
 
 from edge.gateway.connections.connection import Connection
 from edge.gateway.limits.rate import take
@@ -19,9 +16,7 @@ from sluicemq.formats.system_topics import is_bridge_state, is_system_topic
 from sluicemq.formats.topics import DELAYED_PREFIX, EXCLUSIVE_PREFIX
 from sluicemq.telemetry.counters import Counters
 from sluicemq.telemetry.disk_reserve import DiskReserve
-
-if TYPE_CHECKING:
-    from sluicemq.identity.rules import Permissions
+lazy from sluicemq.identity.rules import Permissions
 
 
 class Admission:

@@ -5,10 +5,7 @@ not read presence and client events. Its filters decide: only one that reaches t
 the checks. Without authentication there are no rules that could name them, and every client may read everything.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING
 
 from edge.gateway.connections.connection import Connection
 from edge.gateway.publish.rewriting import TOO_LONG
@@ -16,17 +13,13 @@ from edge.mqtt.reason_codes import ReasonCode, code_name
 from sluicemq.formats.mount_points import is_too_long
 from sluicemq.formats.system_topics import BRIDGES, PRESENCE, SYSTEM_PREFIX, reaches_clients
 from sluicemq.formats.topics import overlaps, parse_exclusive, parse_share
-
-if TYPE_CHECKING:
-    from sluicemq.identity.rules import Permissions
+lazy from sluicemq.identity.rules import UNRESTRICTED, Permissions
 
 
 def permissions_of(connection: Connection) -> Permissions | None:
     """What a client may receive; None without authentication."""
     if connection.permissions is not None or not connection.login.credentials:
         return connection.permissions
-    from sluicemq.identity.rules import UNRESTRICTED  # a node without authentication never loads that package
-
     return UNRESTRICTED
 
 

@@ -3,11 +3,8 @@
 The column `Mount point` limits a block to one tenant.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.times import iso_time, unix_ms
@@ -16,9 +13,7 @@ from sluicemq.identity.errors import InvalidError
 from sluicemq.identity.imports.csv_rows import Lines, Row, at_line, one_of, read_rows, yes_or_no
 from sluicemq.identity.imports.disk_collections import DiskDict
 from sluicemq.identity.imports.import_report import ImportReport
-
-if TYPE_CHECKING:
-    from sluicemq.identity.blocked import BlockedClients
+lazy from sluicemq.identity.blocked import BlockedClients
 
 _COLUMNS = ("by", "value", "pattern", "reason", "expires_at", "mount_point")
 

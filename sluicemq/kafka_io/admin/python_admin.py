@@ -15,8 +15,8 @@ from sluicemq.kafka_config.connection import Kafka, KafkaConnection, resolve
 from sluicemq.kafka_config.errors import KafkaConfigError, KafkaNotReadyError
 from sluicemq.kafka_config.security import AwsIamLogin, OAuthLogin, PasswordLogin, Tls
 from sluicemq.kafka_config.timeouts import round_trip
-from sluicemq.kafka_io.admin.oauth import fetch_token
 from sluicemq.kafka_io.aws_iam import iam_token
+lazy from sluicemq.kafka_io.admin.oauth import fetch_token
 
 # At debug level these log every request, including the password or token of a login.
 logging.getLogger("kafka.net.connection").setLevel(logging.INFO)

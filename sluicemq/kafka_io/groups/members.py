@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
+lazy from kafka.errors import KafkaError as PythonKafkaError
 
 from sluicemq.kafka_config.connection import Kafka
 from sluicemq.kafka_config.errors import KafkaIOError
@@ -16,6 +17,7 @@ from sluicemq.kafka_io.clients import new_consumer
 from sluicemq.kafka_io.metadata import Metadata
 from sluicemq.kafka_io.metadata_requests import request_leaders
 from sluicemq.kafka_io.shared_clients import shared_clients
+lazy from sluicemq.kafka_io.admin.python_admin import new_python_admin
 
 log = logging.getLogger(__name__)
 
@@ -92,11 +94,6 @@ class _NewerRequests:
         self._client: Any = None
 
     def describe(self, group: str, timeout: float) -> GroupMembers | None:
-        # Here, because few clusters need it, and the import takes a while.
-        from kafka.errors import KafkaError as PythonKafkaError
-
-        from sluicemq.kafka_io.admin.python_admin import new_python_admin
-
         with self._lock:
             try:
                 self._client = self._client or new_python_admin(self._kafka, timeout)

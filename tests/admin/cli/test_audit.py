@@ -183,6 +183,6 @@ def test_the_entries_of_a_command_share_one_connection(sluicemq, database, monke
             record_change(f"Changed {name}")
 
     add_auditing(changing)
-    monkeypatch.setattr("sluicemq.identity.database.open_database", opening := Mock(wraps=open_database))
+    monkeypatch.setattr("admin.cli.identity_database.open_database", opening := Mock(wraps=open_database))
     changing(["--database", sluicemq.url], standalone_mode=False)
     assert (AuditTrail(database).count(), opening.call_count) == (3, 1)

@@ -91,7 +91,7 @@ def test_gateway_rejects_an_invalid_node_id(
 
 def test_gateway_uses_the_listen_options(monkeypatch: pytest.MonkeyPatch) -> None:
     given: list[GatewayConfig] = []
-    monkeypatch.setattr("admin.node.server.run", given.append)
+    monkeypatch.setattr("admin.cli.gateway.run", given.append)
     monkeypatch.setenv("LISTENER_TCP_ENABLED", "false")
     gateway = ["gateway", "--node", "gw1", "--kafka", "127.0.0.1:1"]
     monkeypatch.setattr("edge.gateway.settings.config.GatewayConfig.load_certificates", lambda _: {})

@@ -1,7 +1,5 @@
 """Inspecting and managing the clients of two gateways on one Kafka."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from typing import TYPE_CHECKING

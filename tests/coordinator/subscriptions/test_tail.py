@@ -1,7 +1,5 @@
 """The tail and the barrier on a real Kafka: an item waits for the log's end offset at its entry."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 from typing import TYPE_CHECKING

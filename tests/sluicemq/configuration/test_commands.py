@@ -18,8 +18,9 @@ GATEWAY = 'kafka = "127.0.0.1:1"\nstore = "redis://:hush@cache"\n[gateway]\nnode
 @pytest.fixture
 def gateways(monkeypatch):
     started = []
-    monkeypatch.setattr("admin.node.server.run", started.append)
-    monkeypatch.setattr("sluicemq.telemetry.logs.configure_logs", lambda *_, **__: None)
+    for module in ("admin.cli.gateway", "admin.cli.coordinator"):
+        monkeypatch.setattr(f"{module}.run", started.append)
+        monkeypatch.setattr(f"{module}.configure_logs", lambda *_, **__: None)
     return started
 
 

@@ -13,6 +13,7 @@ from sinks import job as sink
 from sinks import several
 from sinks.archive import job as archive
 from sinks.messages import job as messages
+from sluicemq.configuration.catalog import COMMAND_TABLES
 from sluicemq.configuration.sources import select_file
 from sluicemq.configuration.startup import SHARED_FLAGS
 from sluicemq.configuration.unknown_names import unknown_names
@@ -83,7 +84,7 @@ def test_errors(toml, capsys, text, error):
 
 @pytest.mark.integration
 def test_no_valid_flag_in_the_file_stops_another_component(toml, capsys):
-    tables = table_flags(typer.Context(typer.main.get_command(app)))
+    tables = table_flags(typer.Context(typer.main.get_command(app)), COMMAND_TABLES)
     jobs = {"router": router, "sink": sink, "sinks": several, "archive": archive, "messages": messages}
     for table, job in jobs.items():
         with pytest.raises(SystemExit):

@@ -22,8 +22,8 @@ COMMANDS = {
 
 @pytest.fixture
 def sluicemq(tmp_path, monkeypatch, capsys):
-    for name in ("sluicemq.telemetry.logs", "admin.cli.administration"):
-        monkeypatch.setattr(f"{name}.configure_logs", Mock())
+    for name in ("gateway", "coordinator", "administration"):
+        monkeypatch.setattr(f"admin.cli.{name}.configure_logs", Mock())
     monkeypatch.setattr("admin.cli.administration.checked_connection", Mock())
     monkeypatch.setattr("sluicemq.kafka_io.clock_watch.ClockWatch", MagicMock())
     monkeypatch.setattr("admin.cli.up.STOP_SIGNALS", ())

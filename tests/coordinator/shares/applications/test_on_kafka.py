@@ -1,7 +1,5 @@
 """Application share groups on two gateways and a real Kafka; the test stands in for the router."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Access control on a real Kafka, in both protocol versions and on open connections."""
 
-from __future__ import annotations
-
 import asyncio
 from base64 import b64encode
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Limits on two gateways and one Kafka, as clients see them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from itertools import cycle

@@ -1,7 +1,5 @@
 """A gateway with both listeners and all that MQTT leaves to its settings, on a real Kafka and without a router."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """The gateway's session events and their order, with a fake session owner."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from types import SimpleNamespace
