@@ -2,7 +2,8 @@
 
 * A broker has `KafkaConnection.timeout_ms` for each answer. Only then is its connection closed, which is how a client
   leaves a frozen broker. No request is repeated or abandoned sooner.
-* Any other limit is `RoundTrip.limit`: its value on a quick Kafka, extended by the measured round trip.
+* Any other limit is `RoundTrip.limit`: its value on a quick Kafka, extended by the measured round trip, and by the
+  pause that a broker's quota imposes.
 * Work that is expensive to repeat, such as a transaction, gets `RoundTrip.patience`, which outlasts a failover.
 * A retry follows `Backoff`, and uses the same clients.
 """
@@ -11,6 +12,7 @@ from __future__ import annotations
 
 import random
 import statistics
+import time
 from collections import deque
 from functools import lru_cache
 
@@ -34,11 +36,23 @@ class RoundTrip:
         """How long a broker may take to answer one request."""
         self._samples: deque[float] = deque(maxlen=_SAMPLES)
         self._median = 0.0
+        self._pause = self._pause_counts_until = 0.0
 
     def observe(self, seconds: float) -> None:
         """Record how long an answered request took. An unanswered one says nothing: its broker may be frozen."""
         self._samples.append(min(seconds, self.request_seconds))
         self._median = statistics.median_low(self._samples.copy())
+
+    def observe_throttle(self, seconds: float) -> None:
+        """Record that a broker's quota holds requests back for so long."""
+        self._pause = max(self.throttle_seconds, seconds)
+        answered_by = time.monotonic() + seconds + self.request_seconds
+        self._pause_counts_until = max(self._pause_counts_until, answered_by)
+
+    @property
+    def throttle_seconds(self) -> float:
+        """The longest pause while a quota keeps applying; else 0."""
+        return self._pause if time.monotonic() < self._pause_counts_until else 0.0
 
     @property
     def seconds(self) -> float:
@@ -55,7 +69,7 @@ class RoundTrip:
 
         Evaluate it while waiting, not once before, so that it follows a Kafka that slows down meanwhile.
         """
-        return seconds + round_trips * self.seconds
+        return seconds + round_trips * self.seconds + self.throttle_seconds
 
     def patience(self, round_trips: float = 4) -> float:
         """A limit that lets one request time out at a frozen broker, and succeed at its successor."""

@@ -16,14 +16,14 @@ from collections import deque
 from collections.abc import Callable
 from functools import partial
 
-from confluent_kafka import KafkaError, KafkaException, Message
+from confluent_kafka import KafkaError, KafkaException, Message, ThrottleEvent
 
 from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.headers import Headers
 from sluicemq.formats.message_topics import MAX_PUBLISH_RECORD_BYTES
 from sluicemq.kafka_config.connection import Kafka
 from sluicemq.kafka_config.errors import KafkaNotReadyError
-from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_config.timeouts import RoundTrip, round_trip
 from sluicemq.kafka_io.clients import Config, new_producer
 from sluicemq.kafka_io.connection_watch import ConnectionWatch
 
@@ -70,11 +70,13 @@ class Appender:
         self.failure: Exception | None = None
         """What ended the appender, if anything did."""
         self._on_fatal = on_fatal
-        self._producer = new_producer(
-            kafka,
-            {"message.max.bytes": max_record_bytes, "linger.ms": _LINGER_MS, **(overrides or {})},
-            logged=True,
-        )
+        self._round_trip = round_trip(kafka)
+        settings = {
+            "message.max.bytes": max_record_bytes,
+            "linger.ms": _LINGER_MS,
+            "throttle_cb": partial(_note_throttle, self._round_trip),
+        }
+        self._producer = new_producer(kafka, {**settings, **(overrides or {})}, logged=True)
         self._loop = asyncio.get_running_loop()
         self._timer: asyncio.Handle | None = None
         self._has_new_records = False
@@ -82,7 +84,6 @@ class Appender:
         self._waiting: list[Callable[[], None]] = []
         self._reported_at = 0.0
         self._produced = self._reported = 0
-        self._round_trip = round_trip(kafka)
         self._is_sample_due = True
         self._watch = ConnectionWatch(kafka)
         self._sampled_topic = ""
@@ -257,3 +258,12 @@ class Appender:
             log.error("The Kafka producer has stopped", exc_info=error)
         else:
             self._on_fatal(error)
+
+
+def _note_throttle(measured: RoundTrip, event: ThrottleEvent) -> None:
+    """A throttled producer sends nothing for a while, which must not look like an outage (I17)."""
+    if not event.throttle_time:
+        return  # the end of one
+    if not measured.throttle_seconds:
+        log.warning("Kafka's quota delays this node's writes: raise it if that lasts (%s)", event)
+    measured.observe_throttle(event.throttle_time)

@@ -1,5 +1,8 @@
 """Limits follow the measured round trip, and retries spread out."""
 
+from unittest.mock import Mock
+
+from sluicemq.kafka_config import timeouts
 from sluicemq.kafka_config.timeouts import Backoff, RoundTrip, round_trip
 from sluicemq.kafka_io import KafkaConnection
 
@@ -22,6 +25,17 @@ def test_limits_rise_and_fall_with_the_round_trip():
     for _ in range(3):
         slow.observe(0)
     assert (slow.is_slow, slow.limit(1.0)) == (False, 1.0)
+
+
+def test_a_quota_extends_the_limits_until_the_next_answer_is_overdue(monkeypatch):
+    monkeypatch.setattr(timeouts, "time", Mock(monotonic=(now := Mock(return_value=100.0))))
+    throttled = measured()
+    for seconds in 8.0, 1.0:  # of two producers
+        throttled.observe_throttle(seconds)
+    now.return_value = 117.0
+    assert throttled.limit(5.0) == 13.0
+    now.return_value = 118.0
+    assert throttled.limit(5.0) == 5.0
 
 
 def test_one_answer_after_an_outage_is_not_slowness():
