@@ -18,6 +18,7 @@ lazy from admin.stack.embedded import Stack, StackOptions, embedded_stack
 FOLDER = Path(__file__).parents[2] / "notebooks"
 STACK_VARIABLE = "SLUICEMQ_STACK"
 """Passes the stack's addresses to Jupyter and its kernels, as JSON."""
+_PANDAS_ADVICE = "ignore:PySpark does not yet fully support pandas:FutureWarning"
 
 
 def notebooks(
@@ -61,5 +62,10 @@ def notebooks(
 
 def kernel_variables(stack: Stack) -> dict[str, str]:
     """The environment variables for notebook kernels."""
-    # Spark's workers default to `python3` on PATH, which may lack our packages.
-    return {STACK_VARIABLE: stack_json(stack), "PYSPARK_PYTHON": sys.executable}
+    return {
+        STACK_VARIABLE: stack_json(stack),
+        # Spark's workers default to `python3` on PATH, which may lack our packages.
+        "PYSPARK_PYTHON": sys.executable,
+        # Spark advises pandas 2, which has no build for this Python. The user's own filters come last, and so win.
+        "PYTHONWARNINGS": ",".join(filter(None, (_PANDAS_ADVICE, os.environ.get("PYTHONWARNINGS")))),
+    }

@@ -47,9 +47,10 @@ def test_the_library_works_on(version, api, pytestconfig):
 def run_tests(version, api, keywords, root):
     environment = os.environ | {CONNECT_VARIABLE: "1" if api == "connect" else ""}
     if version != SPARK_VERSION:
-        # Before 4.1, PySpark's stateful pandas functions fail with a recent pyarrow.
-        folders = (installed(f"pyspark=={version}"), installed("pyarrow==22.0.0"))
-        environment["PYTHONPATH"] = os.pathsep.join(map(str, folders))
+        environment["PYTHONPATH"] = str(installed(f"pyspark=={version}"))
+    if version.startswith(("3.", "4.0.")):
+        # Their stateful pandas functions need an old pyarrow, which has no build for this Python.
+        keywords = f"({keywords or 'test'}) and not stream_knows_the_births"
     # Older versions of PySpark use what Python and pandas have since deprecated.
     options = ["-q", "--tb=short", "-p", "no:cacheprovider", "-W", "ignore"]
     selection = ["--suite=integration", "--suite=long", f"--ignore={__file__}", "-k", keywords]
