@@ -2,7 +2,7 @@
 
 from admin.clients.queued import ApplicationMessages, DeviceMessages
 from admin.diagnosis.logins import login_notes
-from admin.formatting import ago, counted, duration, timestamp
+from admin.formatting import ago, counted, duration, exact_duration, timestamp
 from sluicemq.contracts.session_event import NEVER
 from sluicemq.contracts.session_record import CONNECTED, SessionRecord, StoredWill
 
@@ -46,7 +46,7 @@ def _expiry(session: SessionRecord, now_ms: int) -> str:
         return f"Its session expires {ends} ({timestamp(session.expires_at_ms)}) unless it reconnects."
     if not session.expiry:
         return "Its session ends with its connection."
-    return f"Its session expires {duration(session.expiry)} after it disconnects."
+    return f"Its session expires {exact_duration(session.expiry)} after it disconnects."
 
 
 def _subscribed(subscriptions: int) -> str:
