@@ -4,13 +4,12 @@ The key is the command id (`session_event.CommandGiven`). The session's owner or
 admin process reads all results and skips those of other processes.
 """
 
-import json
 from dataclasses import dataclass
 from typing import Any
 
 import msgspec
 
-from sluicemq.contracts import json_text, typed_json
+from sluicemq.contracts import json_text
 from sluicemq.contracts.client_activity import ClientActivity
 from sluicemq.formats.errors import RecordError
 
@@ -46,8 +45,8 @@ def encode_value(answer: CommandAnswer) -> bytes:
     if answer.reasons:
         fields["reasons"] = list(answer.reasons)
     if answer.activity is not None:
-        fields["activity"] = typed_json.plain(answer.activity)
-    return json.dumps(fields, separators=(",", ":")).encode()
+        fields["activity"] = answer.activity
+    return json_text.encode(fields)
 
 
 def decode(key: bytes | None, value: bytes | None) -> CommandAnswer:

@@ -37,7 +37,7 @@ class HistoricalRecord:
 def encode(record: HistoricalRecord) -> tuple[bytes, bytes]:
     """Key and value."""
     value = {"at_ms": record.at_ms, "counters": dict(record.counters)}
-    return record.node.encode(), json_text.dump(value).encode()
+    return record.node.encode(), json_text.encode(value)
 
 
 def decode(key: bytes | None, value: bytes | None) -> HistoricalRecord:

@@ -1,33 +1,13 @@
-"""JSON for Kafka records: UTF-8 without lone surrogates.
+"""JSON for Kafka records: compact UTF-8.
 
-Python parses an escaped lone surrogate, but cannot convert it to UTF-8 or Arrow. Such a record is rejected when it is
+A lone surrogate cannot be converted to UTF-8 or Arrow, and NaN is not JSON. A record with either is rejected when it is
 read, so that it cannot crash a later writer.
 """
 
-import json
-from typing import Any
-
 import msgspec
 
-
-def load(value: bytes) -> Any:
-    """Read a JSON value.
-
-    Raises:
-        ValueError: It is not JSON in UTF-8, or it contains a lone surrogate.
-        RecursionError: It is nested too deeply.
-    """
-    try:
-        return msgspec.json.decode(value)
-    except msgspec.DecodeError:  # it is faster, but stricter: it knows neither NaN nor Infinity
-        found = json.loads(value.decode())
-    if b"\\u" in value:
-        json.dumps(found, ensure_ascii=False).encode()  # raises UnicodeEncodeError, a ValueError
-    return found
-
-
-dump = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
-"""Write compact JSON. The encoder is shared because `json.dumps` with options creates one per call."""
+load = msgspec.json.Decoder().decode
+"""Read a value. Raises `ValueError` if it is malformed, or `RecursionError` if it is nested too deeply."""
 
 encode = msgspec.json.Encoder().encode
-"""The same bytes as `dump` in a tenth of the time, for values without floats, which it spells differently."""
+"""Write a value. A dataclass becomes an object with all its fields, and a float that is not finite becomes null."""

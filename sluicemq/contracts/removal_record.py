@@ -11,7 +11,7 @@ from sluicemq.formats.errors import RecordError
 
 def encode(due_at_ms: int) -> bytes:
     """The value: when to remove the topic, ms since 1970."""
-    return json_text.dump({"due_at_ms": due_at_ms}).encode()
+    return json_text.encode({"due_at_ms": due_at_ms})
 
 
 def decode(key: bytes | None, value: bytes | None) -> tuple[str, int | None]:

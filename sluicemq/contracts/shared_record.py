@@ -10,7 +10,6 @@ A dispatched record gets a new `id`. In the persisted log, source partition = `S
 offset in `tbmq.msg.shared`, so that a record has the same id each time it is dispatched.
 """
 
-import json
 import secrets
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -170,10 +169,10 @@ def decode_state_key(key: bytes | None) -> str | None:
 
 def encode_state(state: DispatchState) -> bytes:
     """The JSON of a partition's state."""
-    repeats = json.loads(state.repeats.to_json())
+    repeats = json_text.load(state.repeats.to_json())
     fields = {"next": state.next_offset, "sequence": state.sequence, "repeats": repeats}
     optional = {"source": state.source, "writer": state.writer}
-    return json_text.dump(fields | {name: value for name, value in optional.items() if value}).encode()
+    return json_text.encode(fields | {name: value for name, value in optional.items() if value})
 
 
 def decode_state(value: bytes) -> DispatchState:
@@ -184,7 +183,7 @@ def decode_state(value: bytes) -> DispatchState:
     """
     try:
         fields = json_text.load(value)
-        repeats = Repeats.from_json(json.dumps(fields["repeats"]))
+        repeats = Repeats.from_json(json_text.encode(fields["repeats"]).decode())
         source = int(fields.get("source", 0))
         writer = str(fields.get("writer", ""))
         return DispatchState(int(fields["next"]), int(fields["sequence"]), repeats, source, writer)

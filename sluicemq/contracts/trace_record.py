@@ -3,7 +3,6 @@
 A switch: key = the trace's id, value = JSON. A step: key = node id, value = JSON. Neither ever holds a payload.
 """
 
-import json
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -53,7 +52,9 @@ class TraceSwitch:
 def encode_switch(switch: TraceSwitch) -> tuple[bytes, bytes]:
     """Key and value."""
     value = {"client": switch.client_id, "filter": switch.filter, "until_ms": switch.until_ms}
-    return switch.trace.encode(), _json({name: each for name, each in value.items() if each is not None})
+    return switch.trace.encode(), json_text.encode(
+        {name: each for name, each in value.items() if each is not None}
+    )
 
 
 def decode_switch(key: bytes | None, value: bytes | None) -> TraceSwitch:
@@ -86,7 +87,7 @@ def decode_switch(key: bytes | None, value: bytes | None) -> TraceSwitch:
 
 def encode_step(step: Mapping[str, Any]) -> bytes:
     """The value of a step; its fields are those of docs/development/kafka-format.md."""
-    return _json({name: each for name, each in step.items() if each is not None})
+    return json_text.encode({name: each for name, each in step.items() if each is not None})
 
 
 def decode_step(value: bytes | None) -> dict[str, Any]:
@@ -115,7 +116,3 @@ def decode_step(value: bytes | None) -> dict[str, Any]:
 
 def _is_position(kafka: Mapping[str, Any]) -> bool:
     return kafka.keys() >= {"topic", "partition", "offset"} and bool(-1 <= kafka["at_ms"] <= _LATEST_STEP_MS)
-
-
-def _json(value: Mapping[str, Any]) -> bytes:
-    return json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode()

@@ -1,10 +1,8 @@
 """Converts dataclasses to and from JSON objects, checking each field's type.
 
-Missing fields take their default. Unknown fields are ignored, for forward compatibility. msgspec reads;
-the standard library writes, because msgspec spells some floats differently from the stored records.
+Missing fields take their default. Unknown fields are ignored, for forward compatibility.
 """
 
-import math
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass
 from functools import cache
@@ -24,20 +22,15 @@ _HIGHEST = (1 << 63) - 1
 
 def dump(record: Any) -> bytes:
     """Serialize all fields of a dataclass."""
-    return json_text.dump(plain(record)).encode()
+    return json_text.encode(record)
 
 
-def plain(value: Any) -> Any:
-    """Convert a value to dicts, lists and scalars."""
-    return _plain(value, with_defaults=True)
-
-
-def as_fields(value: Any, *, with_defaults: bool = False) -> dict[str, Any]:
-    """A dataclass's JSON fields, except those that are `IN_HEADERS`."""
+def as_fields(value: Any) -> dict[str, Any]:
+    """A dataclass's JSON fields, except those that have their default or are `IN_HEADERS`."""
     return {
-        name: given if type(given) in _SCALARS else _plain(given, with_defaults)
+        name: given if type(given) in _SCALARS else _plain(given)
         for name, default in _defaults_of(value.__class__)
-        if (given := getattr(value, name)) != default or with_defaults
+        if (given := getattr(value, name)) != default
     }
 
 
@@ -47,15 +40,15 @@ def _defaults_of(kind: Any) -> list[tuple[str, Any]]:
     return [(field.name, field.default) for field in fields(kind) if "in_headers" not in field.metadata]
 
 
-def _plain(value: Any, with_defaults: bool) -> Any:
+def _plain(value: Any) -> Any:
     if isinstance(value, tuple):
         if _SCALARS.issuperset(map(type, value)):  # such as a subscription's offsets
             return list(value)
-        return [_plain(item, with_defaults) for item in value]
+        return [_plain(item) for item in value]
     if is_dataclass(value):
-        return as_fields(value, with_defaults=with_defaults)
+        return as_fields(value)
     if isinstance(value, Mapping):
-        return {str(key): _plain(item, with_defaults) for key, item in value.items()}
+        return {str(key): _plain(item) for key, item in value.items()}
     return value
 
 
@@ -71,8 +64,8 @@ def load[T](kind: type[T], value: bytes | None, what: str) -> T:
         RecordError: It is malformed.
     """
     try:
-        record = msgspec.convert(json_text.load(value or b""), kind)
-        _check_numbers(plain(record))
+        record = msgspec.json.decode(value or b"", type=kind)
+        _check_integers(msgspec.to_builtins(record))
     except (msgspec.ValidationError, OverflowError) as error:
         raise RecordError(f"{what} is not a JSON object of the documented form: {error}") from None
     except ValueError, RecursionError:
@@ -80,12 +73,10 @@ def load[T](kind: type[T], value: bytes | None, what: str) -> T:
     return record
 
 
-def _check_numbers(value: Any) -> None:
-    """Python's JSON has numbers that no reader can store or show."""
-    if isinstance(value, dict | list):
+def _check_integers(value: Any) -> None:
+    """JSON has integers that no reader can store or show."""
+    if isinstance(value, dict | list | tuple):
         for item in value.values() if isinstance(value, dict) else value:
-            _check_numbers(item)
-    elif (type(value) is int and abs(value) > _HIGHEST) or (
-        type(value) is float and not math.isfinite(value)
-    ):
+            _check_integers(item)
+    elif type(value) is int and abs(value) > _HIGHEST:
         raise OverflowError("a number is out of range")
