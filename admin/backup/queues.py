@@ -2,7 +2,7 @@
 
 import sqlite3
 from collections.abc import Iterator
-from itertools import islice
+from itertools import batched
 
 from admin.backup.entries import Entry, Queued
 from admin.backup.groups import ApplicationGroups, DeviceGroups
@@ -56,7 +56,7 @@ class Queues:
         yield from self._application_groups.entries()
 
     def _prefetching(self, found: Iterator[StoredSession | Returning]) -> Iterator[StoredSession | Returning]:
-        while some := list(islice(found, _PER_READ)):
+        for some in batched(found, _PER_READ, strict=False):
             self._persisted.prefetch(entry.client_id for entry in some if isinstance(entry, StoredSession))
             yield from some
 

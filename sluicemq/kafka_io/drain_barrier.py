@@ -24,7 +24,7 @@ import itertools
 import math
 import time
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from functools import partial
@@ -458,10 +458,7 @@ def _is_marker(record: Message) -> bool:
 def _rounds(others: set[str], applications: set[str], sources: Sequence[int], size: int) -> list[Round]:
     """Rounds of at most `size` topics. Applications share a marker, and each other topic has its own."""
     others_size = max(1, min(size, _DOWNLINKS_PER_ROUND, _MARKERS_PER_ROUND // len(sources)))
-    rounds: list[Round] = [([(name,) for name in some], sources) for some in _chunks(others, others_size)]
-    return rounds + [([some], sources) for some in _chunks(applications, size)]
-
-
-def _chunks(topics: set[str], size: int) -> Iterator[Audience]:
-    names = sorted(topics)
-    return (tuple(names[start : start + size]) for start in range(0, len(names), size))
+    others_batches = itertools.batched(sorted(others), others_size, strict=False)
+    applications_batches = itertools.batched(sorted(applications), size, strict=False)
+    rounds: list[Round] = [([(name,) for name in some], sources) for some in others_batches]
+    return rounds + [([some], sources) for some in applications_batches]

@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Mapping
 from functools import cache
-from itertools import islice
+from itertools import batched
 from typing import Any, Literal
 
 from sqlalchemy import Connection, Select, bindparam, func, select
@@ -21,8 +21,7 @@ def count_below(
 ) -> Counter[str]:
     """By client id, the messages whose column is below that client's bound. Omits clients with none."""
     counts = Counter[str]()
-    clients = iter(bounds)
-    while names := list(islice(clients, _PER_READ)):
+    for names in batched(bounds, _PER_READ, strict=False):
         values: dict[str, Any] = {"partition": partition}
         for number, name in enumerate(names):
             values |= {f"client_{number}": name, f"bound_{number}": bounds[name]}

@@ -5,7 +5,7 @@ from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
-from itertools import islice
+from itertools import batched
 
 from cryptography.fernet import Fernet
 
@@ -147,9 +147,10 @@ class CredentialsImport:
         total = len(self._passwords)
         if total:
             self._hashing.progress(done, total)
-        names = iter(self._passwords)
         with ThreadPoolExecutor(self._hashing.threads) as pool:
-            while batch := list(islice(names, self._hashing.threads * _PASSWORDS_PER_THREAD)):
+            for batch in batched(
+                self._passwords, self._hashing.threads * _PASSWORDS_PER_THREAD, strict=False
+            ):
                 entries = [self._entries[name] for name in batch]
                 passwords = [self._cipher.decrypt(self._passwords[name]).decode() for name in batch]
                 self._entries.update(
