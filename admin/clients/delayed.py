@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from cachetools import FIFOCache
+lazy from cachetools import FIFOCache
 
 from admin.clients.search import matcher
 from sluicemq.contracts import delayed_record, publish_record

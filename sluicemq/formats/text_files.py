@@ -5,6 +5,8 @@ The files hold passwords, so no other encoding is guessed, and errors never quot
 
 from __future__ import annotations
 
+__lazy_modules__ = ["webencodings"]
+
 import io
 from collections.abc import Iterable, Iterator
 from itertools import chain

@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable
 from threading import Lock
 
-from cachetools import TTLCache
+lazy from cachetools import TTLCache
 
 
 class VerifiedPasswords:
