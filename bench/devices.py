@@ -1,19 +1,13 @@
-"""Made-up readings, in the payload shapes of Tasmota, Zigbee2MQTT, Shelly, LoRaWAN, OPC UA and Sparkplug B devices."""
+"""Made-up readings, in the payload shapes of LoRaWAN, OPC UA and Sparkplug B devices."""
 
 import json
-import math
-from collections.abc import Iterator, Mapping
-from datetime import datetime, timedelta
+from collections.abc import Mapping
+from datetime import datetime
 from typing import Any
-from zoneinfo import ZoneInfo
 
 from sluicemq.spark.sparkplug.protocol import payload_class
 
-TASMOTA_ZONE = "Europe/Berlin"
-"""Tasmota sends its local time, without a zone."""
-
 _INT32 = 3
-_STEP = timedelta(seconds=20)
 
 Message = tuple[str, bytes]
 """Topic and payload."""
@@ -44,34 +38,6 @@ class SparkplugNode:
             described = {"name": name.encode(), "datatype": _INT32} if kind == "NBIRTH" else {}
             payload.metrics.add(alias=self._aliases[name], int=value % 2**32, **described)
         return f"spBv1.0/{self.group}/{kind}/{self.name}", payload.SerializeToString()
-
-
-def mixed_messages(end: datetime, steps: int = 90) -> Iterator[Message]:
-    """A reading of each of four devices every 20 s until `end`, and then some faulty messages."""
-    inverter = SparkplugNode("home", "inverter")
-    for step in range(steps):
-        at = end - (steps - step) * _STEP
-        at_ms, wave = round(at.timestamp() * 1000), math.sin(step / 7)
-        local = f"{at.astimezone(ZoneInfo(TASMOTA_ZONE)):%Y-%m-%dT%H:%M:%S}"
-        energy = {"Power": round(1_200 + 1_000 * wave), "Voltage": 230}
-        yield _json("tele/heater/SENSOR", {"Time": local, "ENERGY": energy})
-        power = f"{90 + 30 * wave:.1f}"  # some converters send numbers as text
-        yield _json(
-            "zigbee2mqtt/fridge", {"last_seen": at_ms, "power": power, "state": "ON", "linkquality": 87}
-        )
-        status = {"ts": at_ms / 1000, "switch:0": {"id": 0, "apower": 2_300.5 if step % 40 > 34 else 1.5}}
-        yield _json(
-            "shelly-oven/events/rpc", {"src": "shelly-oven", "method": "NotifyStatus", "params": status}
-        )
-        # It feeds power in. Halfway it restarts, and numbers its metrics the other way round.
-        values = [("Power", round(-900 - 400 * wave)), ("Temperature", 41)][:: 1 if step < steps // 2 else -1]
-        yield (inverter.data if step % (steps // 2) else inverter.birth)(dict(values), at_ms)
-    yield _json("tele/heater/SENSOR", {"Time": local, "ENERGY": {"Power": [5, 7], "Voltage": 230}})
-    yield "tele/heater/SENSOR", b'{"Time":"23:59:00","ENERGY":{"Power":nan}}'
-    yield "zigbee2mqtt/fridge", b"offline"
-    yield _json("zigbee2mqtt/fridge", {"last_seen": at_ms + 86_400_000, "power": 9_000})
-    yield "shelly-oven/events/rpc", b'{"params":{"ts":17982'
-    yield "spBv1.0/home/NDATA/meter", b"\xff"
 
 
 def lorawan_uplink(number: int, at: datetime) -> Message:

@@ -15,50 +15,63 @@
 # # 1. Messages and the record format
 #
 # Every MQTT message is one Kafka record: the topic is the key, the payload is the value, and the rest is in headers.
-# This notebook encodes and decodes records without a broker. `docs/development/kafka-format.md` is the reference.
+# This notebook writes records by hand and decodes them with `read_messages`. It needs Spark, but no broker.
+# `docs/development/kafka-format.md` is the reference.
 
 # %%
-import pandas as pd
+import json
+from datetime import UTC, datetime
 
-from sluicemq.contracts.publish_record import (
-    MessageProperties,
-    PublishRecord,
-    RouteHit,
-    decode,
-    encode_headers,
-)
-from sluicemq.contracts.routed_record import decode_id, encode_id
-from sluicemq.formats.errors import RecordError
+import sluicemq.spark as mqtt
+
+spark = mqtt.session(config={"spark.master": "local[1]"})
+spark.sparkContext.setLogLevel("ERROR")
 
 # %% [markdown]
-# A thermometer publishes at QoS 1, with a content type and a user property.
-
-# %%
-reading = PublishRecord(
-    topic="city/oslo/temperature",
-    payload=b"-3",
-    client_id="thermometer-7",
-    node="gw1",
-    qos=1,
-    properties=MessageProperties(content_type="text/plain", user_properties=[("unit", "celsius")]),
-)
-pd.DataFrame(encode_headers(reading), columns=["header", "value"])
-
-# %% [markdown]
-# Decoding the key, value and headers restores the message.
-
-# %%
-record = (reading.topic.encode(), reading.payload, encode_headers(reading))
-decode(*record)
-
-# %% [markdown]
-# ## Publishing without a gateway
+# ## Four records
 #
-# All headers are optional, so any Kafka producer can publish by writing to `tbmq.msg.inbox`. The defaults are QoS 0
-# and no client id.
+# * A thermometer publishes at QoS 1, with a content type and a user property.
+# * A forecast has no headers. All are optional, so any Kafka producer can publish by writing to `tbmq.msg.inbox`.
+# * The third record carries a pending route.
+# * The last has a QoS that does not exist.
 
 # %%
-decode(b"city/oslo/forecast", b"snow", [])
+reading = [
+    ("qos", b"1"),
+    ("retain", b"0"),
+    ("client-id", b"thermometer-7"),
+    ("node", b"gw1"),
+    ("protocol", b"5"),
+    ("content-type", b"text/plain"),
+    ("user-property:unit", b"celsius"),
+]
+pending = [{"filter": "city/+/temperature", "kind": "node", "node": "gw2"}]
+written = [
+    (b"city/oslo/temperature", b"-3", reading),
+    (b"city/oslo/forecast", b"snow", []),
+    (b"city/oslo/temperature", b"-2", [("routes", json.dumps(pending).encode())]),
+    (b"city/oslo/temperature", b"-1", [("qos", b"3")]),
+]
+records = spark.createDataFrame(
+    [(*record, 0, offset, datetime.now(UTC)) for offset, record in enumerate(written)],
+    "key binary, value binary, headers array<struct<key string, value binary>>,"
+    " partition int, offset bigint, timestamp timestamp",
+)
+
+# %% [markdown]
+# ## From headers to columns
+#
+# The records have the columns of Spark's Kafka source. `read_messages` gives each MQTT field its own.
+
+# %%
+messages = mqtt.read_messages(records).cache()
+messages.where("offset = 0").show(vertical=True, truncate=False)
+
+# %% [markdown]
+# Without headers, a message has QoS 0 and no client id.
+
+# %%
+messages.where("offset = 1").select("topic", "qos", "retain", "client_id").show()
 
 # %% [markdown]
 # ## Pending routes
@@ -67,26 +80,24 @@ decode(b"city/oslo/forecast", b"snow", [])
 # they work from their SUBACK on.
 
 # %%
-pending = PublishRecord(
-    topic="city/oslo/temperature", payload=b"-2", routes=[RouteHit("city/+/temperature", "gw2")]
-)
-encode_headers(pending)[-1]
-
-# %% [markdown]
-# ## Message ids
-#
-# The router adds the header `id`: the partition and offset in `tbmq.msg.all`. Consumers use it to drop duplicates.
-
-# %%
-encode_id(partition=2, offset=1234), decode_id(b"2:1234")
+messages.where("offset = 2").selectExpr("topic", "inline(routes)").show(truncate=False)
 
 # %% [markdown]
 # ## Malformed records
 #
-# Decoding raises an error with the cause. Gateways skip such records.
+# An invalid header value is null here. Gateways skip such a record.
 
 # %%
-try:
-    decode(b"city/oslo/temperature", b"-3", [("qos", b"3")])
-except RecordError as error:
-    print(error)
+messages.where("offset = 3").select("topic", "qos").show(truncate=False)
+
+# %% [markdown]
+# ## Message ids
+#
+# A message's identity is its partition and offset in `tbmq.msg.all`. The router puts them into the header `id` of each
+# copy, and consumers use that to drop duplicates.
+
+# %%
+messages.selectExpr("concat(partition, ':', offset) AS id", "topic").show(truncate=False)
+
+# %%
+spark.stop()

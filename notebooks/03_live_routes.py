@@ -31,15 +31,9 @@ import matplotlib.pyplot as plt
 from pyspark.sql import functions as F
 
 import sluicemq.spark as mqtt
-from sluicemq.contracts.kafka_topics import KafkaTopics
-from sluicemq.contracts.routed_record import decode_route
-from sluicemq.kafka_config.spark import spark_options
-from sluicemq.kafka_io import KafkaConnection
 
 stack = json.loads(os.environ["SLUICEMQ_STACK"])
 connections = AsyncExitStack()  # keeps the MQTT clients open across cells
-kafka = KafkaConnection.load(stack["kafka"], stack.get("kafka_config"))
-topics = KafkaTopics(stack.get("topic_prefix", "tbmq"))
 cluster = {name: stack.get(name) for name in ("kafka", "kafka_config", "topic_prefix")}
 first, last = stack["mqtt"][0], stack["mqtt"][-1]
 stack["mqtt"]
@@ -97,18 +91,20 @@ received = [await asyncio.wait_for(anext(client.messages), 60) for client in cli
 # %% [markdown]
 # ## The records in Kafka
 #
-# The router wrote a record for each filter, all with the same `id` header.
+# The router wrote a record for each filter, all with the same `id` header. This is Spark's own Kafka source, so a
+# secured Kafka needs its `kafka.*` options here.
 
 # %%
 downlink = (
     spark.read.format("kafka")
-    .options(**spark_options(kafka))
-    .option("subscribe", topics.downlink(last["node"]))
+    .option("kafka.bootstrap.servers", stack["kafka"])
+    .option("subscribe", f"{stack.get('topic_prefix', 'tbmq')}.msg.downlink.basic.{last['node']}")
     .option("includeHeaders", "true")
     .load()
 )
 records = downlink.where(F.col("value") == F.lit(b"-3"))
-[decode_route([(header.key, header.value) for header in record.headers]) for record in records.collect()]
+headers = F.map_from_entries("headers")
+records.select(*(headers[name].cast("string").alias(name) for name in ("id", "filter"))).collect()
 
 # %% [markdown]
 # ## Where a message's time goes

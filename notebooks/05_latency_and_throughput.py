@@ -14,22 +14,34 @@
 # %% [markdown]
 # # 5. Latency and throughput
 #
-# This notebook uses the load generators of `make bench`. Its runs are short, so other load on the machine affects them.
+# This notebook measures a running broker with ordinary MQTT clients. Its runs are short, so other load on the machine
+# affects them. `make bench` has faster load generators.
 
 # %%
+import asyncio
 import json
 import os
+import socket
+import time
+from collections import deque
+from contextlib import suppress
 
+import aiomqtt
 import matplotlib.pyplot as plt
-
-from bench.load.ingest import IngestLoad
-from bench.load.latency import LatencyLoad
-from bench.load.process import run
-from bench.statistics import percentile
+import paho.mqtt.client as paho
+import pandas as pd
 
 stack = json.loads(os.environ["SLUICEMQ_STACK"])
 first, last = stack["mqtt"][0], stack["mqtt"][-1]
 seconds = float(os.environ.get("SLUICEMQ_NOTEBOOK_SECONDS", "20"))
+
+publisher = paho.Client(paho.CallbackAPIVersion.VERSION2)
+publisher.max_inflight_messages = 0  # unlimited
+publisher.connect(first["host"], first["port"])
+publisher.socket().setsockopt(
+    socket.IPPROTO_TCP, socket.TCP_NODELAY, 1
+)  # or small packets wait for each other
+publisher.loop_start()
 
 # %% [markdown]
 # ## Latency
@@ -38,53 +50,63 @@ seconds = float(os.environ.get("SLUICEMQ_NOTEBOOK_SECONDS", "20"))
 # against every message that it delays.
 
 # %%
-measured = run(LatencyLoad(first["host"], first["port"], last["port"], seconds), seconds + 120)
-times = [sent_at for sent_at, _ in measured["samples"]]
-milliseconds = [latency * 1000 for _, latency in measured["samples"]]
-{
-    "sent": measured["sent"],
-    "lost": measured["lost"],
-    "repeated": measured["repeated"],
-    **{f"p{share} ms": round(percentile(milliseconds, share), 2) for share in (50, 90, 99, 99.9)},
-}
+loop = asyncio.get_running_loop()
+arrived_at = {}
+async with aiomqtt.Client(last["host"], last["port"]) as subscriber:
+    await subscriber.subscribe("notebook/latency", qos=1)
+    began_at = loop.time() + 1
+    due_at = [began_at + number / 200 for number in range(int(200 * seconds))]
+    for number, at in enumerate(due_at):
+        loop.call_at(at, publisher.publish, "notebook/latency", number, 1)
+    with suppress(TimeoutError):
+        async with asyncio.timeout(seconds + 60):
+            while len(arrived_at) < len(due_at):
+                message = await anext(subscriber.messages)
+                arrived_at.setdefault(int(message.payload), loop.time())
+
+milliseconds = pd.Series({due_at[n] - began_at: (at - due_at[n]) * 1000 for n, at in arrived_at.items()})
+{"sent": len(due_at), "lost": len(due_at) - len(arrived_at)}
 
 # %% [markdown]
 # Latency by percentile:
 
 # %%
 shares = [0, 10, 25, 50, 75, 90, 95, 99, 99.5, 99.9]
-plt.semilogy(
-    [str(share) for share in shares], [percentile(milliseconds, share) for share in shares], marker="o"
-)
-plt.xlabel("percentile")
-plt.ylabel("ms")
+percentiles = pd.Series({str(share): milliseconds.quantile(share / 100) for share in shares})
+percentiles.plot(logy=True, marker="o", xlabel="percentile", ylabel="ms")
 plt.show()
+percentiles.round(2)
 
 # %% [markdown]
 # Latency over time. A peak can be a rollover, in which the router loads the new subscriptions.
 
 # %%
-plt.plot([sent_at - times[0] for sent_at in times], milliseconds, ".", markersize=2)
-plt.xlabel("seconds")
-plt.ylabel("ms")
+milliseconds.plot(style=".", markersize=2, xlabel="seconds", ylabel="ms")
 plt.show()
 
 # %% [markdown]
 # ## Throughput
 #
-# Each publisher keeps a window of QoS 1 messages in flight. An acknowledgement means that Kafka has the message.
+# The publisher keeps a window of QoS 1 messages in flight. An acknowledgement means that Kafka has the message. With a
+# large window, this Python client can be the limit.
 
 # %%
-windows = [10, 100, 1000]
-rates = []
-for window in windows:
-    load = IngestLoad(first["host"], first["port"], seconds / 4, window=window)
-    taken = run(load, seconds + 120)
-    rates.append(taken["messages"] / taken["seconds"])
-dict(zip(windows, map(round, rates), strict=True))
-
-# %%
-plt.bar([str(window) for window in windows], rates)
-plt.xlabel("in-flight window of each of 8 publishers")
-plt.ylabel("acknowledgements per second")
+rates = {}
+for window in (1, 10, 100, 1000):
+    in_flight = deque()
+    sent = 0
+    began_at = time.monotonic()
+    while time.monotonic() - began_at < seconds / 4:
+        if len(in_flight) == window:
+            in_flight.popleft().wait_for_publish()
+        in_flight.append(publisher.publish("notebook/throughput", bytes(256), 1))
+        sent += 1
+    in_flight[-1].wait_for_publish()
+    rates[window] = round(sent / (time.monotonic() - began_at))
+pd.Series(rates).plot.bar(xlabel="messages in flight", ylabel="acknowledgements per second", rot=0)
 plt.show()
+rates
+
+# %%
+publisher.disconnect()
+publisher.loop_stop()

@@ -28,9 +28,9 @@ import aiomqtt
 import matplotlib.pyplot as plt
 import pandas as pd
 from pyspark.sql import functions as F
+from vega_datasets import local_data
 
 import sluicemq.spark as mqtt
-from admin.demo.readings import first_readings
 
 stack = json.loads(os.environ["SLUICEMQ_STACK"])
 connections = AsyncExitStack()  # keeps the MQTT clients open across cells
@@ -51,11 +51,12 @@ sensor = await connections.enter_async_context(
     aiomqtt.Client(gateway["host"], gateway["port"], identifier="alerts-sensors")
 )
 messages = [("sensors/seattle/temp", "sensor offline")]
-for reading in first_readings(2 * 24 * 90):
-    fields = json.loads(reading.payload)
-    time = datetime(2010, 1, 1, tzinfo=UTC) + timedelta(minutes=(fields["number"] - 1) / 24)
-    payload = json.dumps({"time": time.isoformat(), "celsius": round((fields["fahrenheit"] - 32) / 1.8, 1)})
-    messages.append((f"sensors/{reading.topic.split('/')[1]}/temp", payload))
+cities = {"seattle": local_data.seattle_temps(), "san-francisco": local_data.sf_temps()}
+for hour in range(24 * 90):
+    time = datetime(2010, 1, 1, tzinfo=UTC) + timedelta(minutes=hour / 24)
+    for city, measured in cities.items():
+        fields = {"time": time.isoformat(), "celsius": round((measured.temp[hour] - 32) / 1.8, 1)}
+        messages.append((f"sensors/{city}/temp", json.dumps(fields)))
 for start in range(0, len(messages), 10):
     await asyncio.gather(*(sensor.publish(*message, qos=1) for message in messages[start : start + 10]))
 len(messages)

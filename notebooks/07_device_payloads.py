@@ -15,8 +15,8 @@
 # # 7. From device payloads to typed tables
 #
 # Four devices report their power, each in its own way. This notebook turns their messages into one typed table, keeps
-# what it rejects in a dead-letter table, and publishes alerts. The readings are made up; their shapes are those of
-# Tasmota, Zigbee2MQTT, Shelly and Sparkplug B.
+# what it rejects in a dead-letter table, and publishes alerts. `simulated_devices.py` makes up the readings, in the
+# shapes of Tasmota, Zigbee2MQTT, Shelly and Sparkplug B.
 
 # %%
 import asyncio
@@ -30,9 +30,9 @@ import aiomqtt
 import matplotlib.pyplot as plt
 from paho.mqtt.subscribeoptions import SubscribeOptions
 from pyspark.sql import DataFrame
+from simulated_devices import TASMOTA_ZONE, mixed_messages
 
 import sluicemq.spark as mqtt
-from bench.devices import TASMOTA_ZONE, mixed_messages
 
 stack = json.loads(os.environ["SLUICEMQ_STACK"])
 connections = AsyncExitStack()  # keeps the MQTT clients open across cells

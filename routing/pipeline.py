@@ -42,8 +42,8 @@ def route(
     publishes: DataFrame,
     routes: DataFrame,
     shapes: Sequence[Shape],
-    topics: KafkaTopics,
-    generation: int,
+    topics: KafkaTopics = KafkaTopics(),  # noqa: B008 - it is frozen
+    generation: int = 0,
     quarantine: Collection[str] = (),
     exact_guard: bool = False,
     hooks: RouteHooks | None = None,

@@ -23,7 +23,6 @@ COPY routing/ routing/
 COPY sinks/ sinks/
 COPY sluicemq/ sluicemq/
 COPY admin/ admin/
-COPY bench/ bench/
 COPY deploy/install.sh deploy/constraints.txt ./
 RUN pip wheel --no-cache-dir --no-deps --wheel-dir /dist . \
     && sh install.sh /opt/sluicemq /dist/*.whl spark,postgresql ${DELTA:+"${DELTA}"}

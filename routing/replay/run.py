@@ -26,7 +26,8 @@ from sluicemq.kafka_io.record_limits import record_limit
 from sluicemq.kafka_io.topics import create_topics
 from sluicemq.replay.records import read_archive, read_range
 from sluicemq.replay.replay import GENERATION, replayed
-from sluicemq.replay.table import choose_table, shapes_of_routes
+from sluicemq.replay.table import choose_table
+from sluicemq.router_steps.candidates import shapes_of_routes
 from sluicemq.routes.assumptions import Assumptions
 from sluicemq.routes.errors import ReplayError
 from sluicemq.routes.kafka import RouteLog

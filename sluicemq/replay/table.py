@@ -10,6 +10,7 @@ from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.positions import LATEST, LogPosition, PositionLike, encode_offsets
 from sluicemq.formats.topics import Shape
 from sluicemq.kafka_io import Kafka
+from sluicemq.router_steps.candidates import shapes_of_routes
 from sluicemq.routes.assumptions import Assumptions
 from sluicemq.routes.connection_options import connection_options
 from sluicemq.routes.datasource import MqttRoutes
@@ -80,12 +81,6 @@ def assume(add: Rows = (), remove: Rows = ()) -> Assumptions:
         ChangeError: A row is not a valid subscription.
     """
     return Assumptions.of(_dicts(add), _dicts(remove))
-
-
-def shapes_of_routes(routes: DataFrame) -> list[Shape]:
-    """The distinct shapes of a route table, sorted."""
-    found = routes.where("shape is not null").select("shape").distinct().collect()
-    return [Shape.parse(text) for text in sorted(row.shape for row in found)]
 
 
 def _dicts(rows: Rows) -> Iterable[Mapping[str, Any]]:

@@ -17,6 +17,12 @@ from sluicemq.router_steps.columns.candidates import (
 )
 
 
+def shapes_of_routes(routes: DataFrame) -> list[Shape]:
+    """The distinct shapes of a route table, sorted. Reads the table."""
+    found = routes.where("shape is not null").select("shape").distinct().collect()
+    return [Shape.parse(text) for text in sorted(row.shape for row in found)]
+
+
 def explode_candidates(publishes: DataFrame, shapes: Sequence[Shape]) -> DataFrame:
     """Expand topic, hits → topic, filter, route_key, hit_kind, node. Drops `hits` and keeps the other columns.
 

@@ -99,11 +99,7 @@ def _digest(name):
     files += sorted(file for package in wheel.packages() for file in (wheel.SOURCE / package).rglob("*"))
     digest = hashlib.sha256()
     for file in files:
-        if (
-            file.is_file()
-            and file.suffix != ".pyc"
-            and not file.is_relative_to(wheel.SOURCE / "bench/results")
-        ):
+        if file.is_file() and file.suffix != ".pyc":
             digest.update(bytes(file.relative_to(wheel.SOURCE)) + file.read_bytes())
     return digest.hexdigest()[:12]
 

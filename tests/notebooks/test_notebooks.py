@@ -11,10 +11,10 @@ from nbclient import NotebookClient
 from admin.cli.notebooks import FOLDER, STACK_VARIABLE, kernel_variables
 from admin.stack.embedded import Stack
 
-NOTEBOOKS = sorted(FOLDER.glob("*.py"))
+NOTEBOOKS = sorted(FOLDER.glob("[0-9]*.py"))
 ON_A_STACK = {"03_live_routes", "04_replay_and_what_if", "05_latency_and_throughput", "06_alerts"}
 SHOWN = {
-    "01_messages": "header qos",
+    "01_messages": "{unit, celsius}",
     "02_routing_step_by_step": "tbmq.msg.downlink.basic.gw2",
     "03_live_routes": "filter='notebook/city/+'",
     "04_replay_and_what_if": "|somebody",
@@ -39,7 +39,8 @@ def by_name(path: Path) -> str:
 
 def execute(path: Path, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> list[Any]:
     """Run it as Jupyter would, and return the outputs of its cells."""
-    monkeypatch.setenv("PYTHONPATH", str(FOLDER.parent))
+    # Jupyter's kernel finds the notebook's neighbours in its working directory; this one writes to another.
+    monkeypatch.setenv("PYTHONPATH", str(FOLDER))
     # Keep the kernels' connection files out of the user's folders.
     monkeypatch.setenv("JUPYTER_RUNTIME_DIR", str(tmp_path / "runtime"))
     monkeypatch.setenv("IPYTHONDIR", str(tmp_path / "ipython"))

@@ -60,9 +60,16 @@ def test_it_has_one_package_and_no_dependency(small_wheel):
     )
 
 
-def test_the_oldest_python_compiles_it(small_wheel, tmp_path):
+def test_each_module_imports_on_the_oldest_python(small_wheel, tmp_path):
     shutil.unpack_archive(small_wheel, tmp_path, "zip")
-    subprocess.run([oldest_python(), "-m", "compileall", "-q", tmp_path], check=True)
+    program = (
+        "import importlib, pkgutil, sluicemq\n"
+        "for module in pkgutil.walk_packages(sluicemq.__path__, 'sluicemq.'): importlib.import_module(module.name)"
+    )
+    python = {"cwd": tmp_path, "env": {"PYTHONPATH": str(installed(f"pyspark=={OLDEST}"))}, "text": True}
+    subprocess.run([oldest_python(), "-S", "-c", program], check=True, **python)
+    command = subprocess.run([oldest_python(), "-S", "-m", "sluicemq"], capture_output=True, **python)
+    assert "the command needs the full package" in command.stderr
 
 
 @pytest.mark.timeout(600)

@@ -1,11 +1,12 @@
-"""What importing the package needs, and what it says about a user's module that hides one of ours."""
+"""What importing the package needs, what the examples import, and a user's module that hides one of ours."""
 
+import ast
 import subprocess
 import sys
 
 import pytest
 
-from admin.stack.wheel import packages
+from admin.stack.wheel import SOURCE, packages
 from sluicemq.__main__ import PROGRAMS
 
 
@@ -43,4 +44,20 @@ def test_the_command_runs_as_a_module(tmp_path):
 
 
 def test_every_runtime_package_is_checked():
-    assert set(PROGRAMS) == set(packages()) - {"sluicemq", "bench"}
+    assert set(PROGRAMS) == set(packages()) - {"sluicemq"}
+
+
+def imported_modules(file):
+    for node in ast.walk(ast.parse(file.read_text())):
+        if isinstance(node, ast.Import):
+            yield from (alias.name for alias in node.names)
+        elif isinstance(node, ast.ImportFrom):
+            yield node.module
+
+
+def test_notebooks_and_examples_import_only_the_public_library_and_the_routers_steps():
+    files = [*SOURCE.glob("notebooks/*.py"), *SOURCE.glob("examples/*.py")]
+    ours = {*packages(), "bench", "tests", "tools"}
+    used = {name for file in files for name in imported_modules(file) if name.partition(".")[0] in ours}
+    steps = {name for name in used if name.startswith("sluicemq.router_steps.")}
+    assert used - steps == {"sluicemq.spark", "routing.pipeline"}

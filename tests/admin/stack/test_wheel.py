@@ -1,10 +1,8 @@
-"""The wheel has all of the packages but `bench`, and works as executors use it: as a file on Python's path."""
+"""The wheel has the five programs and the library, and works as executors use it: as a file on Python's path."""
 
 import os
-import re
 import subprocess
 import sys
-import sysconfig
 import zipfile
 from pathlib import Path
 
@@ -25,21 +23,12 @@ def test_wheel_contents(wheel: Path) -> None:
         path.relative_to(SOURCE).as_posix()
         for package in packages()
         for path in (SOURCE / package).rglob("*")
-        if path.is_file() and path.suffix != ".pyc" and package != "bench"
+        if path.is_file() and path.suffix != ".pyc"
     }
     packed = {name for name in zipfile.ZipFile(wheel).namelist() if not name.startswith("sluicemq-")}
-    assert {name for name in packed if not name.startswith("bench/")} == there
-    assert "bench/__main__.py" not in packed
-
-
-def test_the_notebooks_find_their_part_of_bench(wheel: Path, tmp_path: Path) -> None:
-    """Without the editable installation's finder, which would supply what the wheel lacks."""
-    notebooks = "".join(path.read_text("utf-8") for path in (SOURCE / "notebooks").glob("*.py"))
-    imports = re.findall(r"^from bench\S* import .*", notebooks, re.MULTILINE)
-    assert imports
-    path = os.pathsep.join([str(wheel), sysconfig.get_path("purelib")])
-    command = [sys.executable, "-S", "-c", "\n".join(imports)]
-    subprocess.run(command, env={**os.environ, "PYTHONPATH": path}, cwd=tmp_path, check=True)
+    assert packed == there
+    tops = {name.partition("/")[0] for name in packed}
+    assert tops == {"admin", "coordinator", "edge", "routing", "sinks", "sluicemq"}
 
 
 @pytest.mark.long
@@ -55,7 +44,7 @@ def test_a_new_wheel_replaces_the_old_one(wheel: Path, tmp_path: Path) -> None:
         "import routing.worker_daemon as used",
         "import sinks.daemon as used",
         # Alembic needs its migration scripts as files.
-        "import stores as used; used.open_store('sqlite:///store.db').close()",
+        "import sluicemq.stores as used; used.open_store('sqlite:///store.db').close()",
         "import sluicemq.stores.redis as used",
     ],
 )
