@@ -67,7 +67,7 @@ def administration(kafka: str, prefix: str, folder: Path) -> Iterator[Administra
     finally:
         database.close()
     command = [
-        sys.executable, "-m", "admin", "admin", "--database", url, "--listen", "127.0.0.1:0",
+        sys.executable, "-m", "sluicemq", "admin", "--database", url, "--listen", "127.0.0.1:0",
         "--kafka", kafka, "--topic-prefix", prefix,
     ]  # fmt: skip
     with subprocess.Popen(command, env=os.environ.copy(), stdout=subprocess.PIPE, text=True) as process:

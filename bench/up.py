@@ -48,7 +48,7 @@ def running_up(
     wrapper: Sequence[str] = (),
 ) -> Iterator[Up]:
     """Run it from a source tree, on free ports, until the block ends; raises `RuntimeError` if it is never ready."""
-    command = [*wrapper, str(python), "-m", "admin", "up", "--port", "0", "--data", str(data), *flags]
+    command = [*wrapper, str(python), "-m", "sluicemq", "up", "--port", "0", "--data", str(data), *flags]
     environment = {**os.environ, "PYTHONPATH": str(source), **(variables or {})}
     began_at = time.monotonic()
     error_log = data.with_suffix(".err")

@@ -47,7 +47,7 @@ class Administration:
             kafka: Bootstrap servers.
             urls: Store URLs by environment variable; None for a store that is not used.
         """
-        command = [sys.executable, "-m", "admin", "admin", "--listen", self._address, "--kafka", kafka]
+        command = [sys.executable, "-m", "sluicemq", "admin", "--listen", self._address, "--kafka", kafka]
         # URLs may contain passwords, so keep them off the command line.
         environment = {"PYTHONUNBUFFERED": "1", "SLUICEMQ_DATABASE": self.database}
         environment |= {name: url for name, url in urls.items() if url is not None}

@@ -46,7 +46,7 @@ def gateway_part(
         settings: Extra settings, by environment variable (docs/configuration.md).
         role: `combined` or `edge`. An edge is not given the store.
     """
-    command = [sys.executable, "-m", "admin", "gateway", "--node", address.node, "--kafka", kafka]
+    command = [sys.executable, "-m", "sluicemq", "gateway", "--node", address.node, "--kafka", kafka]
     command += ["--role", role, "--listen", f"{address.host}:{address.port}"]
     if address.websocket_port is not None:
         command += ["--listen-ws", f"{address.host}:{address.websocket_port}"]
@@ -58,7 +58,7 @@ def coordinator_part(
     node: str, kafka: str, store: str | None = None, settings: Mapping[str, str] | None = None
 ) -> Part:
     """Describe a coordinator; the arguments are as for `gateway_part`."""
-    command = [sys.executable, "-m", "admin", "coordinator", "--node", node, "--kafka", kafka]
+    command = [sys.executable, "-m", "sluicemq", "coordinator", "--node", node, "--kafka", kafka]
     return Part(node, command, milestones=(COORDINATING,), environment=_environment(store, settings))
 
 

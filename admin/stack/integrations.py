@@ -55,7 +55,7 @@ class StackIntegrations:
         return parts + ([self._kafka_job(data, shared)] if len(self.names) > of_worker else [])
 
     def _worker(self, mqtt: Sequence[MqttAddress], shared: list[str]) -> Part:
-        command = [sys.executable, "-m", "admin", "integrate", str(self._file), "--no-kafka-job", *shared]
+        command = [sys.executable, "-m", "sluicemq", "integrate", str(self._file), "--no-kafka-job", *shared]
         if "url" not in self._tables.broker.model_fields_set:
             for address in mqtt:
                 command += ["--broker", str(BrokerUrl(_own_host(address.host), address.port))]
@@ -87,7 +87,7 @@ def kafka_job_part(checkpoint: Path, flags: Sequence[str]) -> Part:
     command = [
         sys.executable,
         "-m",
-        "admin",
+        "sluicemq",
         "submit",
         "integrations",
         "--checkpoint",

@@ -143,7 +143,7 @@ def _counted_drops(kafka: str) -> dict[int, int]:
 def _administrate(broker: StackBroker, folder: Path, growth: Growth) -> None:
     def run(name: str, *arguments: str, check: bool) -> subprocess.CompletedProcess[str]:
         began_at = time.monotonic()
-        command = [sys.executable, "-m", "admin", name, "--kafka", broker.stack.kafka, *arguments]
+        command = [sys.executable, "-m", "sluicemq", name, "--kafka", broker.stack.kafka, *arguments]
         done = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=check)
         growth.tools[name] = time.monotonic() - began_at
         return done

@@ -81,6 +81,6 @@ def _component(process: psutil.Process) -> str:
     words: list[str] = process.cmdline()
     if "--node" in words:
         return words[words.index("--node") + 1]
-    if words[1:3] == ["-m", "admin"]:
+    if words[1:3] == ["-m", "sluicemq"]:
         return words[3]
     return name_of(process.pid).rpartition(" ")[0].removesuffix(" JVM")

@@ -19,7 +19,7 @@ async def sluicemq(timeline: Timeline, kafka: str, *arguments: str) -> None:
     timeline.record(name)
     # Inherited settings, such as a database or a store, belong to another cluster.
     environment = {key: value for key, value in os.environ.items() if not key.startswith("SLUICEMQ_")}
-    command = sys.executable, "-m", "admin", *arguments, "--kafka", kafka
+    command = sys.executable, "-m", "sluicemq", *arguments, "--kafka", kafka
     process = await asyncio.create_subprocess_exec(*command, stdout=PIPE, stderr=STDOUT, env=environment)
     try:
         output = " ".join((await process.communicate())[0].decode().split())

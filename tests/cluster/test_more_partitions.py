@@ -52,7 +52,7 @@ sql = "SELECT concat('copy/', topic) AS topic, payload FROM messages WHERE topic
 
 
 def topics_command(stack, *arguments):
-    command = [sys.executable, "-m", "admin", "topics", *arguments, "--kafka", stack.kafka]
+    command = [sys.executable, "-m", "sluicemq", "topics", *arguments, "--kafka", stack.kafka]
     ran = subprocess.run(command, capture_output=True, text=True)
     return ran.returncode, " ".join((ran.stdout + ran.stderr).split())
 

@@ -43,7 +43,7 @@ def managed(tmp_path_factory):
 
 def topics(bootstrap, *words):
     """The exit status, and the lines that are no table."""
-    command = [sys.executable, "-m", "admin", "topics", *words, "--kafka", bootstrap]
+    command = [sys.executable, "-m", "sluicemq", "topics", *words, "--kafka", bootstrap]
     done = subprocess.run(command, capture_output=True, text=True, timeout=200)
     assert "Traceback" not in done.stderr
     return done.returncode, done.stderr.splitlines()

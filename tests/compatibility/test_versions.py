@@ -45,7 +45,7 @@ async def test_an_existing_kafka(version, tmp_path, monkeypatch, connect):  # no
     with running_kafka(tmp_path / "kafka", stop_timeout=0) as (broker, _):
         assert any(jar.name == f"kafka_2.13-{version}.jar" for jar in broker.class_path())
         for action in "create", "check":
-            command = [sys.executable, "-m", "admin", "topics", action, "--kafka", broker.bootstrap]
+            command = [sys.executable, "-m", "sluicemq", "topics", action, "--kafka", broker.bootstrap]
             await asyncio.to_thread(subprocess.run, command, check=True)
         with running_up(tmp_path / "data", "--kafka", broker.bootstrap, "--gateways", "1") as up:
             await route(up.ready, connect)

@@ -34,7 +34,7 @@ def check(file, kafka, gateway):
     command = [
         sys.executable,
         "-m",
-        "admin",
+        "sluicemq",
         "integrate",
         file,
         "--check",

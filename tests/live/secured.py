@@ -47,7 +47,7 @@ class Secured:
     def sluicemq(self, *words: str) -> None:
         """Run the command on the gateways' database."""
         subprocess.run(
-            [sys.executable, "-m", "admin", *words],
+            [sys.executable, "-m", "sluicemq", *words],
             env=os.environ | {"SLUICEMQ_DATABASE": self.database},
             check=True,
             timeout=120,

@@ -35,7 +35,7 @@ async def tracing(stack: Stack, *wanted: str) -> AsyncIterator[Steps]:
     command = [
         sys.executable,
         "-m",
-        "admin",
+        "sluicemq",
         "trace",
         "--kafka",
         stack.kafka,
@@ -116,7 +116,7 @@ async def test_a_trace_shows_a_clients_life_and_explain_names_its_mistake(
         explaining = await asyncio.create_subprocess_exec(
             sys.executable,
             "-m",
-            "admin",
+            "sluicemq",
             "explain",
             client_id,
             topic,

@@ -28,7 +28,7 @@ def test_it_serves_until_stopped(environment: dict[str, str]) -> None:
     """Routes that do not need Kafka work while it is unreachable."""
     metrics = f"127.0.0.1:{free_ports(1)[0]}"
     command = [
-        sys.executable, "-m", "admin", "admin", "--listen", "127.0.0.1:0", "--kafka", "127.0.0.1:1",
+        sys.executable, "-m", "sluicemq", "admin", "--listen", "127.0.0.1:0", "--kafka", "127.0.0.1:1",
         "--listen-metrics", metrics,
     ]  # fmt: skip
     with subprocess.Popen(
@@ -62,7 +62,7 @@ def test_it_serves_until_stopped(environment: dict[str, str]) -> None:
 
 @pytest.mark.long
 def test_an_invalid_listen_address_is_rejected(environment: dict[str, str]) -> None:
-    command = [sys.executable, "-m", "admin", "admin", "--listen", "here"]
+    command = [sys.executable, "-m", "sluicemq", "admin", "--listen", "here"]
     ended = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=120, check=False)
     assert ended.returncode == 2
     assert "HOST:PORT" in ended.stderr

@@ -155,7 +155,7 @@ def test_missing_pandas_is_reported_before_the_job_starts(sluicemq, monkeypatch)
 @pytest.mark.integration
 def test_help_for_the_command_and_for_a_job(sluicemq):
     assert "spark-submit" in sluicemq.works("submit --help").out
-    command = [sys.executable, "-m", "admin", "submit", "router", "--help"]
+    command = [sys.executable, "-m", "sluicemq", "submit", "router", "--help"]
     assert "--batch-seconds" in subprocess.check_output(command, text=True)
 
 
@@ -169,7 +169,7 @@ def test_spark_submit_replaces_the_process(tmp_path):
         (tmp_path / name).parent.mkdir()
         (tmp_path / name).touch(0o755)
     (tmp_path / "bin/spark-submit").write_text("#!/bin/sh\necho $PPID $PYTHONSAFEPATH\nexit 7\n")
-    command = [sys.executable, "-m", "admin", "submit", "sink"]
+    command = [sys.executable, "-m", "sluicemq", "submit", "sink"]
     done = subprocess.run(
         command, env=os.environ | {"SPARK_HOME": str(tmp_path)}, capture_output=True, text=True
     )

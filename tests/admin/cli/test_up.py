@@ -56,7 +56,7 @@ def running_up(data: Path, port: int, mark: str) -> Iterator[tuple[subprocess.Po
     command = [
         sys.executable,
         "-m",
-        "admin",
+        "sluicemq",
         "up",
         "--data",
         str(data),
@@ -98,7 +98,7 @@ def test_up(tmp_path: Path) -> None:
             socket.create_connection(address, timeout=5).close()
 
         second = subprocess.run(
-            [sys.executable, "-m", "admin", "up", "--data", str(tmp_path), "--port", "0"],
+            [sys.executable, "-m", "sluicemq", "up", "--data", str(tmp_path), "--port", "0"],
             capture_output=True,
             text=True,
         )

@@ -19,7 +19,7 @@ from tests.live.peers import eventually
 
 pytestmark = [pytest.mark.integration, pytest.mark.only_real("other programs")]
 
-COMMAND = [sys.executable, "-m", "admin", "integrate"]
+COMMAND = [sys.executable, "-m", "sluicemq", "integrate"]
 
 
 def test_the_check_tries_every_address(stack, tmp_path):

@@ -95,7 +95,7 @@ async def test_nothing_is_lost_or_reordered(stack, connect, unique, tmp_path):
         )
 
     async def start_worker(name, gateway):
-        command = [sys.executable, "-m", "admin", "integrate", str(file), "--kafka", stack.kafka]
+        command = [sys.executable, "-m", "sluicemq", "integrate", str(file), "--kafka", stack.kafka]
         workers.start(
             Part(name, [*command, "--worker-id", name, "--broker", url(gateway)], (STARTED,), restart_delay=3)
         )
