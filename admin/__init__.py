@@ -1,1 +1,4 @@
-"""Administration: the `sluicemq` command and the embedded stack. Nothing but bench and tests imports it."""
+"""Administration: the `sluicemq` command, the API, the console, the embedded stack, backups and upgrades.
+
+It starts the other four programs, so it alone may import them.
+"""

@@ -1,1 +1,1 @@
-"""The edge: terminates MQTT and talks to Kafka. It never imports pyspark, ``routing`` or ``sinks``."""
+"""The edge role: terminates MQTT and talks to Kafka. It imports no other program, and never pyspark."""

@@ -7,5 +7,5 @@ several     any combination of them in one process
 integrations
             the job between MQTT and users' Kafka topics
 
-Built on `sluicemq.contracts`, `sluicemq.stores` and pyspark. Never imports edge, routing or admin.
+Built on `sluicemq.contracts`, `sluicemq.stores` and pyspark. It imports no other program.
 """

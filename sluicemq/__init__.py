@@ -1,6 +1,7 @@
-"""SluiceMQ's public Python API. `sluicemq.spark` reads and publishes MQTT messages as DataFrames.
+"""The library that SluiceMQ's five programs stand on. It imports none of them, apart from the command in `__main__`.
 
-Importing this package needs no PySpark.
+`sluicemq.spark` is the public API: it reads and publishes MQTT messages as DataFrames. The other packages are what the
+programs share (docs/development/architecture.md). Importing this one needs no PySpark.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
-"""Definitions shared by all components: the topic grammar, Kafka topics and Kafka record formats.
+"""What the broker's programs exchange: Kafka topics, their records, and the link between edge and coordinator.
 
-This package must not import a framework, a client or another SluiceMQ package: gateways, the router, sinks and
-notebooks all use it, and must not inherit each other's dependencies.
+It builds on `sluicemq.formats`, which has the part that users' Spark jobs need too. Unlike that, it is not in the small
+wheel, and may use msgspec and the latest Python. It imports no framework or client, because every program loads it.
 """

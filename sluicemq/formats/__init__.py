@@ -1,4 +1,5 @@
-"""The contracts that Spark jobs share with the broker: the topic grammar, message headers, positions and the archive.
+"""What a user's Spark job must know too: the topic grammar, message headers, log positions and the archive.
 
-It imports only the standard library. The broker's internal formats are in `sluicemq.contracts`.
+It is in the small wheel, so it runs on Python 3.11 with the standard library alone. What only the broker's programs
+exchange is in `sluicemq.contracts`.
 """

@@ -1,6 +1,7 @@
-"""The only package that configures or constructs a Kafka client; it also gives Spark its Kafka options.
+"""Reading, writing and administering Kafka: the only package that imports a Kafka client library.
 
-The client classes are exported for type annotations. Construct clients with `sluicemq.kafka_io.clients`.
+It takes its connections from `sluicemq.kafka_config`, which has no client. The client classes are exported for type
+annotations. Construct clients with `sluicemq.kafka_io.clients`.
 """
 
 from confluent_kafka import (

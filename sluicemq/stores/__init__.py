@@ -1,8 +1,7 @@
 """Session stores: the unacknowledged messages of persistent clients, in Redis or SQL, behind one interface.
 
 The sink writes and coordinators read. A store is a per-client view of `tbmq.msg.persisted` up to the stored position,
-and is rebuilt from that log if lost. Never imports a gateway, the router or a sink.
-Layout: docs/development/persistence-format.md.
+and is rebuilt from that log if lost. Layout: docs/development/persistence-format.md.
 """
 
 from sluicemq.stores.errors import (
