@@ -19,7 +19,7 @@ from sluicemq.kafka_io.preflight import check_access
 from sluicemq.kafka_io.topics import create_topics
 from tests.cluster.identity_provider import CLIENT_ID, CLIENT_SECRET
 from tests.secured_kafka import ADMIN, USER
-from tests.sluicemq.kafka_io.stores import write_pkcs12_stores
+from tests.sluicemq.kafka_config.stores import write_pkcs12_stores
 from tests.spark_session import spark_session
 
 pytestmark = pytest.mark.system

@@ -16,8 +16,8 @@ def test_every_path_exists(pytestconfig):
 
 def test_any_other_file_is_its_own_group():
     assert (
-        group_of("tests/sluicemq/contracts/test_topics.py::test_c[a::b]")
-        == "tests/sluicemq/contracts/test_topics.py"
+        group_of("tests/sluicemq/formats/test_topics.py::test_c[a::b]")
+        == "tests/sluicemq/formats/test_topics.py"
     )
 
 

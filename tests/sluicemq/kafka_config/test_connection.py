@@ -10,7 +10,7 @@ from sluicemq.kafka_config.errors import KafkaConfigError
 from sluicemq.kafka_config.security import OAuthLogin, PasswordLogin, Tls
 from sluicemq.kafka_config.spark import spark_options
 from sluicemq.kafka_io import KafkaConnection
-from tests.sluicemq.kafka_io.stores import write_pkcs12_stores
+from tests.sluicemq.kafka_config.stores import write_pkcs12_stores
 
 PASSWORD = 'hunter2 é"\\;=#'
 SASL = "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\n"

@@ -1,0 +1,3 @@
+"""The router's fixtures."""
+
+from tests.routing.conftest import spark  # noqa: F401

@@ -1,0 +1,3 @@
+"""The router's fixtures."""
+
+from tests.routing.conftest import broker, spark, topics  # noqa: F401
