@@ -56,7 +56,9 @@ def measure_backup(environment: Environment) -> Result:
 def _run(arguments: list[str]) -> tuple[float, float]:
     """A command's seconds and peak MiB."""
     began_at, peak = time.monotonic(), 0
-    with subprocess.Popen([sys.executable, "-m", "sluicemq", *arguments], stdout=subprocess.DEVNULL) as process:
+    with subprocess.Popen(
+        [sys.executable, "-m", "sluicemq", *arguments], stdout=subprocess.DEVNULL
+    ) as process:
         while process.poll() is None:  # sampled, because the system's own peak includes this process's memory
             time.sleep(_SAMPLE_SECONDS)
             peak = max(peak, resident_bytes(process.pid))

@@ -50,7 +50,15 @@ def measure_integrations(environment: Environment) -> Result:
             (file := folder / "bench.toml").write_text(
                 _FILE.format(host=LOOPBACK, remote=remote.ports[0], endpoint=endpoint)
             )
-            command = [sys.executable, "-m", "sluicemq", "integrate", str(file), "--kafka", shared.stack.kafka]
+            command = [
+                sys.executable,
+                "-m",
+                "sluicemq",
+                "integrate",
+                str(file),
+                "--kafka",
+                shared.stack.kafka,
+            ]
             supervisor.start(
                 Part(WORKER, [*command, f"--broker=mqtt://{LOOPBACK}:{ours.subscribe_port}"], (STARTED,))
             )

@@ -35,6 +35,15 @@ for missing in (lambda: mqtt.routes, lambda: mqtt.read(spark, kafka_config="job.
     except Exception as error:
         print(error)
 """
+IMPORT_ALL = """
+import importlib, pkgutil, sluicemq
+
+for module in pkgutil.walk_packages(sluicemq.__path__, "sluicemq."):
+    try:
+        importlib.import_module(module.name)
+    except ModuleNotFoundError as error:
+        assert error.name in ("javaproperties", "webencodings", "cryptography"), error  # the extra kafka-config
+"""
 
 
 @pytest.fixture(scope="module")
@@ -62,12 +71,8 @@ def test_it_has_one_package_and_no_dependency(small_wheel):
 
 def test_each_module_imports_on_the_oldest_python(small_wheel, tmp_path):
     shutil.unpack_archive(small_wheel, tmp_path, "zip")
-    program = (
-        "import importlib, pkgutil, sluicemq\n"
-        "for module in pkgutil.walk_packages(sluicemq.__path__, 'sluicemq.'): importlib.import_module(module.name)"
-    )
     python = {"cwd": tmp_path, "env": {"PYTHONPATH": str(installed(f"pyspark=={OLDEST}"))}, "text": True}
-    subprocess.run([oldest_python(), "-S", "-c", program], check=True, **python)
+    subprocess.run([oldest_python(), "-S", "-c", IMPORT_ALL], check=True, **python)
     command = subprocess.run([oldest_python(), "-S", "-m", "sluicemq"], capture_output=True, **python)
     assert "the command needs the full package" in command.stderr
 

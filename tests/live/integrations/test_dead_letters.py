@@ -28,7 +28,15 @@ pytestmark = [pytest.mark.integration, pytest.mark.only_real("HTTP and other pro
 @pytest.fixture
 def command(stack):
     async def run(*arguments, status=0):
-        words = [sys.executable, "-m", "sluicemq", "dead-letters", *map(str, arguments), "--kafka", stack.kafka]
+        words = [
+            sys.executable,
+            "-m",
+            "sluicemq",
+            "dead-letters",
+            *map(str, arguments),
+            "--kafka",
+            stack.kafka,
+        ]
         done = await asyncio.to_thread(subprocess.run, words, capture_output=True, text=True, timeout=120)
         assert done.returncode == status, done.stderr
         return done.stdout or done.stderr

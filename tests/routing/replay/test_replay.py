@@ -1,4 +1,4 @@
-"""Replay and what-if on a real Kafka: the Python API, the run into Kafka topics, the archive, and the command."""
+"""The replay job on a real Kafka: the run into Kafka topics, the archive, and the command."""
 
 import json
 import subprocess
@@ -8,13 +8,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from pyspark.sql import DataFrame, SparkSession
 
 from routing.replay import run
 from routing.replay.job import parse_arguments
 from routing.replay.run import ReplayRequest, run_replay
 from sluicemq.contracts.kafka_topics import KafkaTopics
-from sluicemq.contracts.publish_record import RouteHit
 from sluicemq.contracts.routed_record import decode_route
 from sluicemq.formats.positions import LATEST, encode_offsets
 from sluicemq.replay.replay import Replay
@@ -22,66 +20,8 @@ from sluicemq.routes.assumptions import Assumptions
 from sluicemq.routes.errors import ReplayError
 from sluicemq.routes.kafka import RouteLog
 from tests.routing.broker import Broker
+from tests.sluicemq.replay.traffic import ADDED, IN_BAND, OSLO, ROME, who
 from tests.spark_session import submit_environment
-
-ADDED = {"client_id": "new", "filter": "city/+", "node": "n9", "qos": 2}
-
-
-@pytest.fixture
-def replay(spark: SparkSession, broker: Broker) -> Replay:
-    """Subscriptions, messages (one with an in-band route) and a probe."""
-    broker.subscribe("c1", "city/oslo", "n1", qos=1)
-    broker.subscribe("d1", "city/#", "n1", qos=1, kind="device")
-    broker.publish("city/oslo", b"1", qos=1)
-    broker.publish("city/rome", b"2", [RouteHit("city/rome", "n2")], qos=0)
-    broker.probe("gw1", 1)
-    broker.publish("sea/north", b"3")
-    broker.flush()
-    return Replay(spark, broker.bootstrap, broker.topics)
-
-
-def who(found: DataFrame) -> set[tuple[Any, ...]]:
-    return {
-        (row.topic, row.filter, row.kind, row.target, row.origin, row.client_id, row.qos)
-        for row in found.collect()
-    }
-
-
-OSLO = {
-    ("city/oslo", "city/oslo", "node", "n1", "table", "c1", 1),
-    ("city/oslo", "city/#", "device", "d1", "table", "d1", 1),
-}
-ROME = {("city/rome", "city/#", "node", "n1", "table", "d1", 0)}
-IN_BAND = {("city/rome", "city/rome", "node", "n2", "in-band", None, None)}
-
-
-@pytest.mark.long
-def test_explain_lists_receivers_and_their_routes(replay: Replay, broker: Broker) -> None:
-    records, table = replay.messages(), replay.table()
-    assert who(replay.explain(records, table)) == OSLO | ROME | IN_BAND
-    assert who(replay.explain(records, table, in_band=False)) == OSLO | ROME
-    nothing = replay.table(as_of=encode_offsets({0: 0, 1: 0}))
-    assert who(replay.explain(records, nothing)) == IN_BAND
-    assert sum(table.version.values()) == 2
-    # The chosen table ignores later changes.
-    broker.unsubscribe("c1", "city/oslo")
-    broker.flush()
-    assert who(replay.explain(records, table)) == OSLO | ROME | IN_BAND
-
-
-@pytest.mark.integration
-def test_what_if_changes_alter_the_receivers(replay: Replay) -> None:
-    records = replay.messages()
-    changed = replay.table(
-        add=replay.spark.createDataFrame([ADDED], "client_id string, filter string, node string, qos int"),
-        remove=[{"client_id": "d1", "filter": "city/#"}, {"client_id": "x", "filter": "city/rome"}],
-    )
-    assert who(replay.explain(records, changed)) == {
-        ("city/oslo", "city/oslo", "node", "n1", "table", "c1", 1),
-        ("city/oslo", "city/+", "node", "n9", "assumed", "new", 1),
-        # city/rome has a what-if change, so its in-band route is ignored.
-        ("city/rome", "city/+", "node", "n9", "assumed", "new", 0),
-    }
 
 
 def replayed(broker: Broker, into: KafkaTopics, *nodes: str) -> dict[str, list[bytes]]:

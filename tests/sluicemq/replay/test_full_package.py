@@ -1,13 +1,11 @@
-"""The parts of `sluicemq.spark` that need the full package or a classic Spark, on a real Kafka."""
+"""The parts of `sluicemq.spark` that need the full package, on a real Kafka."""
 
-import re
 from datetime import UTC, datetime, timedelta
 
 import pytest
 
 import sluicemq.spark as mqtt
-from sluicemq.columns.publishing import encode_messages
-from tests.sluicemq.spark.messages import COLUMNS, publish
+from tests.sluicemq.spark.messages import publish
 
 pytestmark = pytest.mark.integration
 
@@ -15,39 +13,6 @@ pytestmark = pytest.mark.integration
 @pytest.fixture
 def cluster(broker):
     return {"kafka": broker.bootstrap, "topic_prefix": broker.topics.prefix}
-
-
-INVALID = [
-    ({"topic": "a/+"}, "a/+"),
-    ({"topic": "a\0\n"}, "0\\n"),
-    ({"topic": ""}, "Cannot publish"),
-    ({"topic": None}, "Cannot publish"),
-    ({"topic": "é" * 40_000}, "65535"),
-    ({"topic": "$SYS/x"}, "reserved"),
-    ({"topic": "$delayed/soon/a"}, "$delayed/soon/a"),
-    ({"topic": "$delayed/1/$SYS/a"}, "reserved"),
-    ({"qos": 3}, "qos is 3"),
-    ({"message_expiry": -1}, "message_expiry is -1"),
-    ({"response_topic": "#"}, "response_topic"),
-    ({"content_type": "\0"}, "content_type"),
-    ({"correlation_data": b"x" * 65_536}, "correlation_data"),
-    ({"user_properties": {"k": None}}, "user property"),
-    ({"payload": "x" * 200_000}, "packet limit is 100000"),
-]
-
-
-@pytest.mark.long
-def test_each_invalid_field_is_rejected_with_its_reason(spark):
-    rows = [{"topic": "t", "payload": ""} | fields for fields, _ in INVALID]
-    rows.append({"topic": "$delayed/5/t", "payload": ""})
-    # One plan, with a partition for each row.
-    table = spark.createDataFrame(spark.sparkContext.parallelize(rows, len(rows)), COLUMNS)
-    encoded = encode_messages(table, 0, False, 100_000).rdd
-    for number, (_, reason) in enumerate(INVALID):
-        with pytest.raises(Exception, match=re.escape(reason)):
-            spark.sparkContext.runJob(encoded, list, [number])
-    (valid,) = spark.sparkContext.runJob(encoded, list, [len(INVALID)])
-    assert valid.key.encode() == b"$delayed/5/t"
 
 
 def test_a_missing_or_unknown_option_is_reported(spark):

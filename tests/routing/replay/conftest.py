@@ -1,0 +1,3 @@
+"""The sample traffic."""
+
+from tests.sluicemq.replay.traffic import replay  # noqa: F401
