@@ -18,7 +18,7 @@ FAULTS = {
         edits=[
             Edit(
                 "edge.gateway.access.admitted:Admitted.add",
-                "sluicemq.identity.rules.subscribe is not None",
+                "identity.rules.subscribe is not None",
                 "permissions.withholds",
             )
         ],
