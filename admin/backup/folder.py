@@ -56,6 +56,8 @@ class Manifest(msgspec.Struct):
     files: dict[str, File]
     tenant_limits: dict[str, TenantLimits] = {}
     """By mount point."""
+    identity_revision: str | None = None
+    """That of the identity database's rows; None in a backup of an earlier release."""
 
 
 class _Checked(msgspec.Struct):

@@ -5,9 +5,9 @@ that have neither are truncated.
 """
 
 from collections.abc import Iterable, Iterator
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any
 
 from msgspec import structs
 
@@ -19,6 +19,7 @@ from admin.clients.outcomes import recorded
 from admin.errors import AdminError
 from admin.kafka_errors import admin_errors
 from admin.kafka_topics import TopicAdministration, topic_administration
+from admin.upgrade.saved_identity import Rows, current_rows
 from sluicemq.contracts import (
     application_shares,
     persisted_record,
@@ -100,7 +101,7 @@ def restore(
         if database is not None and target.is_restored and is_unused(database):
             notify("The cluster already has this backup, so only the identity database is restored.")
             return restore_database(backup, database)
-        if database is not None and target.is_repeated and is_loaded(database, _rows(backup)):
+        if database is not None and target.is_repeated and _is_restored(backup, database):
             database = None
         target.check(partitions, store, database)
         with recorded(f"Restored the backup in {path.absolute()}", backup=backup.manifest.id), admin_errors():
@@ -121,7 +122,8 @@ def restore(
 
 def restore_database(backup: Reader, database: Database) -> Manifest:
     """Fill only the identity database, and return that part of the manifest; raises `InvalidError` if it is in use."""
-    load_rows(database, _rows(backup))
+    with _identity_rows(backup) as rows:
+        load_rows(database, rows())
     record_change("Restored the identity database from a backup", backup=backup.manifest.id)
     return _only(backup.manifest, [folder.IDENTITY])
 
@@ -130,8 +132,16 @@ def _only(manifest: Manifest, parts: Iterable[str]) -> Manifest:
     return structs.replace(manifest, files={part: manifest.files[part] for part in parts})
 
 
-def _rows(backup: Reader) -> Iterator[tuple[str, dict[str, Any]]]:
-    return ((row.table, row.values) for row in backup.entries(folder.IDENTITY) if isinstance(row, Row))
+def _is_restored(backup: Reader, database: Database) -> bool:
+    with _identity_rows(backup) as rows:
+        return is_loaded(database, rows())
+
+
+def _identity_rows(backup: Reader) -> AbstractContextManager[Rows]:
+    return current_rows(
+        lambda: ((row.table, row.values) for row in backup.entries(folder.IDENTITY) if isinstance(row, Row)),
+        backup.manifest.identity_revision,
+    )
 
 
 class _Logs:

@@ -26,6 +26,7 @@ from sluicemq.kafka_io.clock_watch import ClockWatch
 from sluicemq.kafka_io.record_limits import record_limit
 from sluicemq.kafka_io.settings_log import SettingsLog
 from sluicemq.stores.port import Store
+from sluicemq.stores.schemas import IDENTITY
 from sluicemq.stores.store_id import IdentifiedStore
 
 
@@ -96,6 +97,7 @@ def save(
             {setting.name: setting.value for setting in recorded if setting is not None},
             writer.files,
             settings.tenants.limits,
+            IDENTITY.revision,
         )
         writer.finish(manifest)
         record_change(f"Saved a backup in {path.absolute()}", backup=manifest.id, parts=list(manifest.files))

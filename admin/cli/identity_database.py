@@ -13,7 +13,7 @@ lazy from sluicemq.configuration.sections.shared import AdminSection
 lazy from sluicemq.identity.audit import AuditTrail
 lazy from sluicemq.identity.blocked import BlockedClients
 lazy from sluicemq.identity.database import Database, open_database
-lazy from sluicemq.identity.engine import is_new, location, needs_migration
+lazy from sluicemq.identity.engine import is_new, location
 lazy from sluicemq.identity.errors import DatabaseUrlError, IdentityError, InvalidError
 lazy from sluicemq.identity.shared_subscriptions import SharedSubscriptions
 lazy from sluicemq.identity.stored_credentials import StoredCredentials
@@ -69,11 +69,6 @@ def dry_run_database(url: str) -> Iterator[str]:
     """The URL for a dry run: that of a temporary database, if opening the given one would create it."""
     with plain_errors():
         exists = not is_new(url)
-        if exists and needs_migration(url):
-            raise UsageError(
-                f"The database at {location(url)} is of another release, and a dry run does not migrate it: "
-                "upgrade it first with any other command, such as `credentials list`."
-            )
     if exists:
         yield url
         return

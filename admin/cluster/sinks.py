@@ -1,10 +1,11 @@
 """The offsets of sinks, which store them in their database instead of a consumer group."""
 
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from dataclasses import dataclass
 
 from sluicemq.contracts.kafka_topics import KafkaTopics
-from sluicemq.stores import StoreError, open_store
+from sluicemq.stores import StoreError, StoreUnavailableError, StoreUrlError, open_store
 from sluicemq.stores.port import Store
 from sluicemq.stores.store_id import IdentifiedStore
 lazy from sluicemq.stores.historical import StatisticsStore
@@ -86,6 +87,12 @@ class Sinks:
             "sink of statistics": (urls.statistics, topics.historical),
         }
         return {name: topic for name, (url, topic) in sinks.items() if url is not None}
+
+    def check_versions(self) -> None:
+        """Raise `StoreVersionError` for a database of another release, which would otherwise look unavailable."""
+        for name in self.names():
+            with suppress(StoreUnavailableError, StoreUrlError):
+                self._open(name).positions([0])
 
     def positions(self, name: str, partitions: Iterable[int]) -> dict[int, int | None] | None:
         """A sink's next offsets; None while its database is unavailable."""

@@ -8,6 +8,8 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from admin.upgrade.context import Cluster, Progress, Stores
+from admin.upgrade.redis_keys import convert_redis_keys
+from admin.upgrade.sql_stores import migrate_databases
 
 
 class StoreStep(NamedTuple):
@@ -28,6 +30,9 @@ class ClusterStep(NamedTuple):
     apply: Callable[[Cluster, Progress], None]
 
 
-STORE_STEPS: list[StoreStep] = []
+STORE_STEPS: list[StoreStep] = [
+    StoreStep("Convert the keys in Redis", convert_redis_keys),
+    StoreStep("Migrate the SQL databases", migrate_databases),
+]
 
 CLUSTER_STEPS: list[ClusterStep] = []

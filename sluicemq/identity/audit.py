@@ -20,9 +20,6 @@ DEFAULT_DAYS = 365.0
 CLI, API, CONSOLE = "cli", "api", "console"
 _LONGEST = 1_000
 """Characters of one value."""
-_SUMMARY = "summary"
-"""Stored among the details, where earlier releases show and search it too. It is a list of one sentence, which
-tells it from a query parameter of this name in their entries."""
 # Whole words: a URL cut before its @ would keep its login.
 _FIRST_WORDS = re.compile(rf"(?s).{{0,{_LONGEST}}}\S*")
 _AFTER_SCHEME = re.compile(r"(?<=://)\S+")
@@ -43,7 +40,7 @@ class AuditEntry:
     """A command, or an HTTP method and route."""
     details: dict[str, Any]
     summary: str
-    """What happened, as a sentence; the action, if an earlier release wrote the entry."""
+    """What happened, as a sentence, or else the action."""
 
 
 class AuditTrail:
@@ -66,7 +63,8 @@ class AuditTrail:
             source=source,
             address=_storable(address),
             action=action,
-            details=json.dumps(_bounded(details) | {_SUMMARY: _bounded([summary])}, ensure_ascii=False),
+            details=json.dumps(_bounded(details), ensure_ascii=False),
+            summary=_bounded(summary) or action,
         )
         with self._database.writing() as session:
             # By a clock that is behind, the entry could have expired already.
@@ -90,13 +88,12 @@ class AuditTrail:
                 newest.offset(offset).limit(limit).execution_options(yield_per=BATCH_ROWS)
             ):
                 details = json.loads(row.details)
-                stored = details.pop(_SUMMARY)[0] if isinstance(details.get(_SUMMARY), list) else ""
                 yield AuditEntry(
-                    row.at, row.user_name, row.source, row.address, row.action, details, stored or row.action
+                    row.at, row.user_name, row.source, row.address, row.action, details, row.summary
                 )
 
     def _matching(self, search: str) -> ColumnElement[bool]:
-        columns = (AuditRow.user_name, AuditRow.address, AuditRow.action, AuditRow.details)
+        columns = (AuditRow.user_name, AuditRow.address, AuditRow.action, AuditRow.details, AuditRow.summary)
         contains = or_(*(column.icontains(_storable(search), autoescape=True) for column in columns))
         return (AuditRow.expires_at > self._database.now_ms()) & contains
 

@@ -106,10 +106,6 @@ class Block:
     def warnings(self, now_ms: int) -> list[str]:
         """One line for each reason why a well-formed entry probably blocks less than its author meant."""
         found = []
-        try:
-            self.checked()
-        except InvalidError as error:  # an earlier release stored it
-            found.append(str(error))
         if self.is_pattern:
             if warning := pattern_warning(self.value):
                 found.append(f"the pattern {self.value!r} {warning}")

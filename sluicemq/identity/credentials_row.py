@@ -20,13 +20,6 @@ from sluicemq.identity.limits import Limits
 from sluicemq.identity.models import CredentialsRow
 from sluicemq.identity.rule_mistakes import Verbatim
 
-# A gateway of an earlier release does not read the column `disabled`. With these values it still finds disabled
-# credentials, but accepts no password for them and allows them nothing.
-_LOCKED = {"password_hash": "!", "verifiers": "{}", "publish_rules": "[]", "subscribe_rules": "[]"}  # nosec B105
-# Nor does it know mount points and client id prefixes, and without them it would let a client see all tenants. So such
-# credentials are stored as disabled ones are, with this key in the column `disabled`.
-_ONLY_CONFINED = "is_enabled"
-
 
 def key_of(*values: str | bool | None) -> str:
     """Hash several values into one key; None is distinct from every string."""
@@ -56,23 +49,15 @@ def lookup_key(credentials: Credentials) -> str:
 
 def read(row: CredentialsRow | Row[Any]) -> Credentials:
     """Decode an ORM row, or a result row with the same columns."""
-    values = {column: getattr(row, column) for column in _LOCKED}
-    is_enabled = True
-    if row.disabled is not None:  # a value that an earlier release has written since is the newer one
-        saved = json.loads(row.disabled)
-        values |= {column: saved[column] for column, lock in _LOCKED.items() if values[column] == lock}
-        is_enabled = saved.get(_ONLY_CONFINED, False)
     common: dict[str, Any] = {
         "name": row.name,
         "client_type": ClientType(row.client_type),
-        "rules": Rules(
-            _decode_patterns(values["publish_rules"]), _decode_patterns(values["subscribe_rules"])
-        ),
+        "rules": Rules(_decode_patterns(row.publish_rules), _decode_patterns(row.subscribe_rules)),
         "id": row.id,
         "revision": row.revision,
-        "is_enabled": is_enabled,
+        "is_enabled": row.is_enabled,
         "mount_point": row.mount_point or "",
-        "all_tenants": not row.mount_point and row.all_tenants is not False,
+        "all_tenants": row.all_tenants,
         "client_id_prefix": row.client_id_prefix or "",
         "limits": Limits(row.max_connections, row.publish_rate, row.max_subscriptions),
     }
@@ -82,12 +67,12 @@ def read(row: CredentialsRow | Row[Any]) -> Credentials:
                 **common,
                 client_id=row.client_id,
                 username=row.username,
-                password_hash=values["password_hash"],
+                password_hash=row.password_hash,
             )
         case Kind.X509:
             return X509Credentials(**common, common_name=row.common_name or "", is_pattern=row.is_pattern)
         case Kind.SCRAM:
-            verifiers = decode_verifiers(values["verifiers"] or "{}")
+            verifiers = decode_verifiers(row.scram_verifiers or "{}")
             return ScramCredentials(**common, username=row.username or "", verifiers=verifiers)
 
 
@@ -98,21 +83,21 @@ def write(row: CredentialsRow, credentials: Credentials, revision: int) -> None:
 
 
 def columns(credentials: Credentials, revision: int) -> dict[str, Any]:
-    """The value of every column except the id. Columns of other kinds are null, unless they are locked."""
+    """The value of every column except the id. Columns of other kinds are null."""
     optional = ("client_id", "username", "password_hash", "common_name")
-    values = {column: getattr(credentials, column, None) for column in optional} | {
+    return {column: getattr(credentials, column, None) for column in optional} | {
         "name": credentials.name,
         "kind": credentials.kind,
         "lookup_key": lookup_key(credentials),
         "client_type": credentials.client_type,
         "is_pattern": isinstance(credentials, X509Credentials) and credentials.is_pattern,
-        "verifiers": encode_verifiers(credentials.verifiers)
+        "scram_verifiers": encode_verifiers(credentials.verifiers)
         if isinstance(credentials, ScramCredentials)
         else None,
         "publish_rules": _encode_patterns(credentials.rules.publish),
         "subscribe_rules": _encode_patterns(credentials.rules.subscribe),
         "revision": revision,
-        "disabled": None,
+        "is_enabled": credentials.is_enabled,
         "max_connections": credentials.limits.connections,
         "publish_rate": credentials.limits.publish_rate,
         "max_subscriptions": credentials.limits.subscriptions,
@@ -120,13 +105,6 @@ def columns(credentials: Credentials, revision: int) -> dict[str, Any]:
         "all_tenants": credentials.all_tenants,
         "client_id_prefix": credentials.client_id_prefix or None,
     }
-    is_confined = credentials.mount_point or credentials.client_id_prefix
-    if credentials.is_enabled and not is_confined:
-        return values
-    saved = {column: values[column] for column in _LOCKED}
-    if credentials.is_enabled:
-        saved[_ONLY_CONFINED] = True
-    return {**values, **_LOCKED, "disabled": json.dumps(saved)}
 
 
 def _encode_patterns(patterns: tuple[str, ...] | None) -> str | None:

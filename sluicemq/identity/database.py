@@ -38,7 +38,7 @@ def _epoch_seconds() -> float:
 
 
 class Database:
-    """A migrated database, created by `open_database` and shared by the repositories."""
+    """A database of this release, created by `open_database` and shared by the repositories."""
 
     def __init__(self, engine: Engine, shown_url: str, clock: Callable[[], float] = _epoch_seconds) -> None:
         """`engine` comes from `identity.engine.create`; `shown_url` has no password; `clock` returns epoch seconds."""
@@ -119,7 +119,7 @@ def delete_rows(session: Session, statement: Delete) -> int:
 
 
 def open_database(url: str, *, clock: Callable[[], float] = _epoch_seconds) -> Database:
-    """Connect to the identity database and apply pending migrations.
+    """Connect to the identity database. An empty one gets its tables.
 
     Args:
         url: `sqlite:///file` (four slashes for an absolute path; the file gets mode 0600), or
@@ -129,5 +129,6 @@ def open_database(url: str, *, clock: Callable[[], float] = _epoch_seconds) -> D
     Raises:
         DatabaseUrlError: The URL is invalid or unsupported.
         DatabaseUnavailableError: The database is unavailable.
+        DatabaseVersionError: The database is of another release.
     """
     return Database(create(url), shown(url), clock)

@@ -40,10 +40,10 @@ def is_loaded(database: Database, rows: Iterable[Row]) -> bool:
 
 
 def load_rows(database: Database, rows: Iterable[Row]) -> None:
-    """Fill an unused database in one transaction. The audit trail keeps its own entries too.
+    """Fill an unused database with rows of this release, in one transaction. The audit trail keeps its own entries too.
 
     Raises:
-        InvalidError: The database is in use, or a row is of a newer schema.
+        InvalidError: The database is in use.
     """
     with database.writing() as session:
         session.execute(delete(RevisionRow))  # first: every change locks one of these rows
@@ -52,8 +52,6 @@ def load_rows(database: Database, rows: Iterable[Row]) -> None:
             raise InvalidError("the identity database is in use: give an empty one")
         for name, group in itertools.groupby(rows, lambda row: row[0]):
             while batch := [values for _, values in itertools.islice(group, BATCH_ROWS)]:
-                if name not in _TABLES or not batch[0].keys() <= set(_TABLES[name].columns.keys()):
-                    raise InvalidError(f"the saved table {name} is of a newer release: upgrade SluiceMQ")
                 if name == _AUDIT:
                     session.execute(delete(AuditRow).where(AuditRow.id.in_([row["id"] for row in batch])))
                 session.execute(insert(_TABLES[name]), batch)
@@ -72,12 +70,6 @@ def _is_unused(connection: Connection) -> bool:
 
 
 def _digest(rows: Iterable[Row]) -> int:
-    """A sum of hashes, because each server returns rows in its own order. A column added since is null."""
-    texts = (
-        json.dumps(
-            [table, {name: value for name, value in values.items() if value is not None}], sort_keys=True
-        )
-        for table, values in rows
-        if table not in _FILLED_BY_ITSELF
-    )
+    """A sum of hashes, because each server returns rows in its own order."""
+    texts = (json.dumps(row, sort_keys=True) for row in rows if row[0] not in _FILLED_BY_ITSELF)
     return sum(int.from_bytes(hashlib.sha256(text.encode()).digest()) for text in texts)

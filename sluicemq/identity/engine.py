@@ -2,38 +2,49 @@
 
 import os
 import re
-from collections.abc import Callable
-from importlib.resources import files
 from pathlib import Path
 
 from sqlalchemy import Engine, exc
 from sqlalchemy.engine import URL
 
-from sluicemq.identity.errors import DatabaseUnavailableError, DatabaseUrlError
+from sluicemq.identity.errors import DatabaseUnavailableError, DatabaseUrlError, DatabaseVersionError
 from sluicemq.identity.models import RevisionRow
 from sluicemq.stores import sql_engine
 from sluicemq.stores.open import MYSQL_SCHEMES, SQL_SCHEMES
+from sluicemq.stores.schemas import IDENTITY
 
-VERSION_TABLE = "identity_version"
-"""Not Alembic's default, since a session store may share the database."""
-_MIGRATION_LOCK = 0x51_1D  # arbitrary, but the same in every process
 _OWNER_ONLY = 0o600
 
 
 def create(url: str) -> Engine:
-    """Create an engine and apply pending migrations.
+    """An engine on a database that has this release's schema. An empty one gets it.
 
     Raises:
         DatabaseUrlError: The URL is invalid, or its driver is not installed.
         DatabaseUnavailableError: The database is unavailable.
+        DatabaseVersionError: The database is of another release.
     """
+    engine = connect(url)
+    try:
+        found = sql_engine.establish(engine, IDENTITY)
+    except exc.SQLAlchemyError as error:
+        engine.dispose()
+        raise DatabaseUnavailableError(shown(url), sql_engine.reason(error)) from None
+    if found != IDENTITY.revision:
+        engine.dispose()
+        raise DatabaseVersionError(IDENTITY.mismatch(shown(url), found))
+    return engine
+
+
+def connect(url: str) -> Engine:
+    """An engine on the database, whatever its schema. Raises `DatabaseUrlError`."""
     scheme = url.partition("://")[0].lower()
     if scheme not in (*SQL_SCHEMES, *MYSQL_SCHEMES):
         # Do not quote the URL: it may contain a password anywhere.
         raise DatabaseUrlError("the database URL must begin with sqlite:/// or postgresql:// or mysql://")
     try:
         parsed = sql_engine.parse_url(url)
-        engine = _sqlite(parsed) if scheme == "sqlite" else sql_engine.server(parsed, hide_parameters=True)
+        return _sqlite(parsed) if scheme == "sqlite" else sql_engine.server(parsed, hide_parameters=True)
     except ModuleNotFoundError as error:
         raise DatabaseUrlError(sql_engine.missing_driver(shown(url), error)) from error
     except (exc.ArgumentError, ValueError) as error:
@@ -43,12 +54,6 @@ def create(url: str) -> Engine:
             f"invalid database URL {scheme}://…: use {scheme}://user:password@host:port/database, and "
             "encode characters such as @ : / in the password as %40 %3A %2F"
         ) from None
-    try:
-        sql_engine.migrate(engine, files("sluicemq.identity.migrations"), _MIGRATION_LOCK)
-    except exc.SQLAlchemyError as error:
-        engine.dispose()
-        raise DatabaseUnavailableError(shown(url), sql_engine.reason(error)) from None
-    return engine
 
 
 def is_new(url: str) -> bool:
@@ -57,21 +62,10 @@ def is_new(url: str) -> bool:
     Raises:
         DatabaseUnavailableError: The database is unavailable.
     """
-    return _ask(url, lambda: sql_engine.lacks_table(url, RevisionRow.__tablename__))
-
-
-def needs_migration(url: str) -> bool:
-    """Whether `create` would change its schema. Otherwise like `is_new`."""
-    return _ask(
-        url, lambda: sql_engine.needs_migration(url, files("sluicemq.identity.migrations"), VERSION_TABLE)
-    )
-
-
-def _ask(url: str, question: Callable[[], bool]) -> bool:
     if url.partition("://")[0].lower() not in (*SQL_SCHEMES, *MYSQL_SCHEMES):
         return False  # `create` says what is wrong with it
     try:
-        return question()
+        return sql_engine.lacks_table(url, RevisionRow.__tablename__)
     except exc.SQLAlchemyError as error:
         raise DatabaseUnavailableError(shown(url), sql_engine.reason(error)) from None
 

@@ -3,6 +3,7 @@
 IdentityError
 ├── DatabaseUrlError (also a ValueError)   the URL is invalid or unsupported
 ├── DatabaseUnavailableError               the database is unreachable or rejected the request
+├── DatabaseVersionError                   the database is of another release
 ├── InvalidError (also a ValueError)       invalid input, such as a pattern, name or address
 ├── EntryExistsError                       an entry with that name, or for that client, exists
 ├── ChangedMeanwhileError                  the entry has changed since the caller read it
@@ -28,6 +29,10 @@ class DatabaseUnavailableError(IdentityError):
         """`url` without its password; `reason` is the driver's message."""
         super().__init__(f"the database at {url} cannot be used: {reason}")
         self.url = url
+
+
+class DatabaseVersionError(IdentityError):
+    """The database is of another release. Waiting does not help; the message says what does."""
 
 
 class InvalidError(IdentityError, ValueError):

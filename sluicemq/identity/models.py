@@ -45,21 +45,19 @@ class CredentialsRow(Model):
     password_hash: Mapped[str | None]
     common_name: Mapped[str | None]
     is_pattern: Mapped[bool]
-    verifiers: Mapped[str | None]
+    scram_verifiers: Mapped[str | None]
     """JSON: mechanism → [iterations, salt, stored key, server key], the last three in hex."""
     publish_rules: Mapped[str | None]
     """JSON list of patterns, as in `subscribe_rules`; null: everything is allowed."""
     subscribe_rules: Mapped[str | None]
     revision: Mapped[int]
-    disabled: Mapped[str | None]
-    """Null, or a JSON object with the values of the columns that `credentials_row` has locked."""
+    is_enabled: Mapped[bool]
     max_connections: Mapped[int | None]
     publish_rate: Mapped[str | None]
     max_subscriptions: Mapped[int | None]
     mount_point: Mapped[str | None] = mapped_column(KEY, index=True)
     client_id_prefix: Mapped[str | None]
-    all_tenants: Mapped[bool | None]
-    """Null in a row from before this column, when having no mount point meant all tenants. Such a row keeps that."""
+    all_tenants: Mapped[bool]
 
 
 class UserRow(Model):
@@ -155,3 +153,4 @@ class AuditRow(Model):
     action: Mapped[str]
     details: Mapped[str]
     """A JSON object."""
+    summary: Mapped[str]

@@ -138,5 +138,4 @@ def _read(session: Session) -> ProviderChoices:
         select(RevisionRow.revision).filter_by(table_group=Group.AUTHENTICATION.value)
     ).one()
     order = parts.pop(_ORDER, None)
-    parts.get("jwt", {}).pop("must_mount", None)  # databases and backups still have this former setting
     return ProviderChoices(None if order is None else tuple(order), parts, revision)

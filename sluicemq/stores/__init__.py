@@ -10,6 +10,7 @@ from sluicemq.stores.errors import (
     StoreFullError,
     StoreUnavailableError,
     StoreUrlError,
+    StoreVersionError,
 )
 from sluicemq.stores.open import open_store
 from sluicemq.stores.port import (
@@ -37,6 +38,7 @@ __all__ = [
     "StoreFullError",
     "StoreUnavailableError",
     "StoreUrlError",
+    "StoreVersionError",
     "StoredMessage",
     "WaitingCounts",
     "open_store",

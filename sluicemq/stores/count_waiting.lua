@@ -1,10 +1,10 @@
 -- Counts one client's queued messages. Reads only those past their TTL, at the start of the stream.
 --
 -- KEYS: position, messages, received, expiries. All share one hash tag. ARGV: the TTL's cutoff and now (epoch ms).
--- Returns: messages, received marks, the position's next offset ('-' for none), and commands issued.
+-- Returns: messages, received marks, the position's version and next offset, and commands issued.
 
 local commands, past, from = 4, 0, '-'
-local next = redis.call('HGET', KEYS[1], 'next') or '-'
+local position = redis.call('HMGET', KEYS[1], 'version', 'next')
 local messages, received = redis.call('XLEN', KEYS[2]), redis.call('ZCARD', KEYS[3])
 local expired = redis.call('ZCOUNT', KEYS[4], '-inf', ARGV[2])
 while past < messages do
@@ -12,7 +12,7 @@ while past < messages do
   commands = commands + 1
   for _, entry in ipairs(oldest) do
     if tonumber(entry[2][2]) >= tonumber(ARGV[1]) then
-      return {math.max(messages - past - expired, 0), received, next, commands}
+      return {math.max(messages - past - expired, 0), received, position, commands}
     end
     past = past + 1
     if expired > 0 then
@@ -25,4 +25,4 @@ while past < messages do
     from = string.gsub(entry[1], '-1$', '-2') -- an id ends in "-1", so this is the next possible id
   end
 end
-return {0, received, next, commands}
+return {0, received, position, commands}

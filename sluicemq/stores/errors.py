@@ -4,8 +4,11 @@ StoreError
 ├── StoreUrlError (also a ValueError)   the URL is invalid or unsupported
 ├── StoreUnavailableError               the store is unreachable or rejected the request
 │   └── StoreFullError                  Redis has reached its memory limit
+├── StoreVersionError                   the store is of another release; an AdminError, so any command shows it
 └── StalePositionError                  another writer has moved the partition's position
 """
+
+from sluicemq.contracts.admin_error import AdminError
 
 
 class StoreError(Exception):
@@ -31,6 +34,10 @@ class StoreFullError(StoreUnavailableError):
     def __init__(self, url: str) -> None:
         """`url` without its password."""
         super().__init__(url, "it is full; raise maxmemory, or lower the sink's --limit or --ttl-seconds")
+
+
+class StoreVersionError(StoreError, AdminError):
+    """The store is of another release. Waiting does not help; the message says what does."""
 
 
 class StalePositionError(StoreError):

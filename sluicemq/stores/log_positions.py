@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
-from importlib.resources.abc import Traversable
 from urllib.parse import urlsplit
 
 from sqlalchemy import (
@@ -22,6 +21,7 @@ from sqlalchemy import (
 from sluicemq.stores import sql_engine
 from sluicemq.stores.errors import StalePositionError, StoreUnavailableError, StoreUrlError
 from sluicemq.stores.open import MYSQL_SCHEMES, SQL_SCHEMES, shown
+from sluicemq.stores.schemas import Schema
 
 
 def positions_table(name: str, metadata: MetaData) -> Table:
@@ -37,27 +37,25 @@ def positions_table(name: str, metadata: MetaData) -> Table:
 class LogDatabase:
     """A database fed from a Kafka topic; used by the message and statistics stores."""
 
-    def __init__(
-        self, url: str, scripts: Traversable, lock: int, positions: Table, *, supports_mysql: bool = False
-    ) -> None:
-        """Open the database and apply pending migrations.
+    def __init__(self, url: str, schema: Schema, positions: Table, *, supports_mysql: bool = False) -> None:
+        """Open the database. An empty one gets its tables.
 
         Args:
             url: `sqlite:///file` or `postgresql://user:password@host/database`.
-            scripts: The Alembic script directory.
-            lock: The lock key for migrations.
+            schema: Its schema.
             positions: A table from `positions_table`.
             supports_mysql: Whether `mysql://` and `mariadb://` URLs are accepted too.
 
         Raises:
             StoreUrlError: The URL is invalid or unsupported.
             StoreUnavailableError: The database is unavailable.
+            StoreVersionError: The database is of another release.
         """
         if urlsplit(url).scheme not in (*SQL_SCHEMES, *(MYSQL_SCHEMES if supports_mysql else ())):
             mysql = " or mysql://" if supports_mysql else ""
             raise StoreUrlError(f"the database URL must begin with sqlite:/// or postgresql://{mysql}")
         self._shown_url = shown(url)
-        self._engine: Engine = sql_engine.create(url, self._shown_url, scripts, lock)
+        self._engine: Engine = sql_engine.create(url, self._shown_url, schema)
         self._reader = sql_engine.reading(self._engine)
         self._writer = sql_engine.writing(self._engine)
         self._positions = positions

@@ -27,7 +27,7 @@ def open_store(
     limits: Limits = READER_LIMITS,
     clock: Callable[[], float] = time.time,
 ) -> Store:
-    """Connect to a store and, for SQL, apply pending migrations.
+    """Connect to a store. An empty SQL database gets its tables.
 
     Args:
         url: `redis://[user:password@]host[:port][/database]`, `rediss://…` with TLS;
@@ -41,6 +41,7 @@ def open_store(
     Raises:
         StoreUrlError: The URL is invalid or unsupported.
         StoreUnavailableError: The store is unavailable.
+        StoreVersionError: An SQL store is of another release. On Redis, reading a partition raises this.
     """
     scheme = require_known_scheme(url)
     if scheme in REDIS_SCHEMES:

@@ -24,8 +24,13 @@ from sluicemq.contracts.persisted_log import ClientChanges, PartitionBatch, Posi
 from sluicemq.contracts.persisted_record import MESSAGE_BYTES
 from sluicemq.stores import redis_client, stored_headers
 from sluicemq.stores.bodies import Entries
-from sluicemq.stores.errors import StalePositionError, StoreFullError, StoreUnavailableError
-from sluicemq.stores.expiry import SOON_MS, stored_expires_at_ms
+from sluicemq.stores.errors import (
+    StalePositionError,
+    StoreFullError,
+    StoreUnavailableError,
+    StoreVersionError,
+)
+from sluicemq.stores.expiry import SOON_MS
 from sluicemq.stores.port import (
     DEFAULT_LIMITS,
     PAGE_BYTES,
@@ -47,6 +52,7 @@ from sluicemq.stores.redis_replies import (
 )
 from sluicemq.stores.redis_requirements import unmet_requirement
 from sluicemq.stores.redis_sweep import Sweeper
+from sluicemq.stores.schemas import version_remedy
 from sluicemq.telemetry.drop_ranking import DropRanking
 
 _WRITE = (files("sluicemq.stores") / "write_batch.lua").read_text()
@@ -57,12 +63,11 @@ _DROP_EXPIRED = (files("sluicemq.stores") / "drop_expired.lua").read_text()
 _COUNT_WAITING = (files("sluicemq.stores") / "count_waiting.lua").read_text()
 _NONE = "-"
 """Represents a missing offset in script arguments and replies."""
-_KEY_SECONDS = 100 * 365 * 86_400
-"""Replaces the expiry that earlier releases gave a queue. With one, a wrong clock on the server would delete it."""
+KEYS_VERSION = 3
+"""Each partition has it beside its position, so it is read, replicated and lost together with that."""
 _SCAN_COUNT = 1_000  # keys per round trip; small enough not to block the server
 _LISTED_BYTES = 32 << 20  # of messages that one script looks at, while the server serves nobody else
 _LINE_CHARACTERS = 100  # of a long line of `seen`
-_PAGE = 100  # messages per round trip, which may be large
 
 
 class RedisStore(Store):
@@ -117,26 +122,21 @@ class RedisStore(Store):
 
     @override
     def partition_position(self, partition: int) -> Position | None:
-        fields, seen = self._read(
-            ("HMGET", self._key(partition, "position"), *POSITION_FIELDS),
+        (version, *fields), seen = self._read(
+            ("HMGET", self._key(partition, "position"), "version", *POSITION_FIELDS),
             ("HGETALL", self._key(partition, "seen")),
         )
+        self._require_version(fields[0], version)
         if isinstance(seen, list):  # a script's reply is flat
             seen = dict(zip(seen[::2], seen[1::2], strict=True))
         return decode_position(fields, {client.decode(): line.decode() for client, line in seen.items()})
 
     def write(self, partition: int, batch: PartitionBatch) -> int:
         """See `Store`. One round trip; the script blocks the server for about 10 µs per message."""
-        unfinished = b""
         with self._translating_errors():
-            while True:
-                outcome, *details = self._write(partition, batch, unfinished)
-                if outcome == b"unindexed":
-                    self._index_expiries(partition)
-                elif outcome == b"unfinished":
-                    [unfinished] = details
-                else:
-                    break
+            outcome, *details = self._write(partition, batch, b"")
+            while outcome == b"unfinished":
+                outcome, *details = self._write(partition, batch, *details)
         if outcome == b"written":
             dropped, expired, discarded, commands, drops = details
             self.drops.extend((name.decode(), reason.decode(), count) for name, reason, count in drops)
@@ -217,8 +217,11 @@ class RedisStore(Store):
             keys += (self._key(partition, name, client_id) for name in ("messages", "received", "overflow"))
             arguments += client_id, stored_headers.shared_marker(client_id) or _NONE
         with self._translating_errors():
-            position, commands, replies = self._client.eval(_READ_QUEUES, len(keys), *keys, *arguments)
+            (version, *position), commands, replies = self._client.eval(
+                _READ_QUEUES, len(keys), *keys, *arguments
+            )
         self._issued(commands)
+        self._require_version(position[0], version)
         listings = [
             QueueListing(name, position, reply) for name, reply in zip(client_ids, replies, strict=True)
         ]
@@ -252,11 +255,12 @@ class RedisStore(Store):
         """See `Store`. One round trip. The counts include what a failed write has left."""
         keys = [self._key(partition, "position"), *self._client_keys(partition, client_id)]
         with self._translating_errors():
-            messages, received, next_offset, commands = self._client.eval(
+            messages, received, (version, next_offset), commands = self._client.eval(
                 _COUNT_WAITING, len(keys), *keys, self._since_ms(), int(self._clock() * 1000)
             )
         self._issued(commands)
-        return WaitingCounts(messages, received, None if next_offset == _NONE.encode() else int(next_offset))
+        self._require_version(next_offset, version)
+        return WaitingCounts(messages, received, None if next_offset is None else int(next_offset))
 
     def drop_expired(self, now: float | None = None) -> int:
         """See `Store`. One round trip for each client."""
@@ -311,7 +315,7 @@ class RedisStore(Store):
         now = int(self._clock() * 1000)
         arguments: list[Any] = [begins, batch.position.next_offset, repeats, marks]
         arguments += [unfinished, json.dumps(list(clients))]
-        arguments += [now, _KEY_SECONDS * 1000, self._limits.messages, now + SOON_MS]
+        arguments += [now, KEYS_VERSION, self._limits.messages, now + SOON_MS]
         arguments.append(int(any(changes.added for changes in clients.values())))
         entries = Entries(batch)
         of_clients = [
@@ -328,21 +332,9 @@ class RedisStore(Store):
             arguments += line
         return self._client.eval(_WRITE, len(keys), *keys, *arguments)
 
-    def _index_expiries(self, partition: int) -> None:
-        """Once for a partition that an earlier release has written."""
-        for key in self._scan("messages", partition):
-            index = _expiries_key(key)
-            start = "-"
-            while entries := self._read(("XRANGE", key.decode(), start, "+", "COUNT", str(_PAGE)))[0]:
-                found = {
-                    id: stored_expires_at_ms(fields[3].decode(errors="replace")) for id, fields in entries
-                }
-                if expiries := {id: at for id, at in found.items() if at is not None}:
-                    self._client.zadd(index, expiries)
-                if len(entries) < _PAGE:
-                    break
-                start = "(" + entries[-1][0].decode()
-        self._client.hset(self._key(partition, "position"), "indexed", 1)
+    def _require_version(self, next_offset: bytes | None, version: bytes | None) -> None:
+        if next_offset is not None:
+            require_version(version, self._shown_url, self._prefix)
 
     def _read(self, *commands: tuple[str, ...]) -> Any:
         """The replies to read commands (name, key, arguments), from one snapshot."""
@@ -368,12 +360,10 @@ class RedisStore(Store):
     def _client_keys(self, partition: int, client_id: str) -> list[str]:
         return [self._key(partition, name, client_id) for name in ("messages", "received", "expiries")]
 
-    def _scan(self, name: str, partition: int | str = "*") -> Iterator[bytes]:
+    def _scan(self, name: str) -> Iterator[bytes]:
         """All keys of one kind. The pattern alone is not enough, since a client id may contain any text."""
         found: set[bytes] = set()
-        for key in self._client.scan_iter(
-            match=f"{self._prefix}:{{p{partition}}}:{name}*", count=_SCAN_COUNT
-        ):
+        for key in self._client.scan_iter(match=f"{self._prefix}:{{p*}}:{name}*", count=_SCAN_COUNT):
             if key.split(b":", 3)[2] == name.encode() and key not in found:  # SCAN may return duplicates
                 found.add(key)
                 yield key
@@ -391,6 +381,14 @@ class RedisStore(Store):
                 raise StoreFullError(self._shown_url) from error
             redis_client.leave_replica(self._client, error)
             raise StoreUnavailableError(self._shown_url, redis_client.reason(error)) from error
+
+
+def require_version(version: bytes | None, shown_url: str, prefix: str) -> None:
+    """Raise `StoreVersionError` unless a partition's stored version is this release's."""
+    found = int(version or 0)
+    if found != KEYS_VERSION:
+        remedy = version_remedy(f"--store URL --topic-prefix {prefix}", is_newer=found > KEYS_VERSION)
+        raise StoreVersionError(f"the session store at {shown_url} has the keys of another release: {remedy}")
 
 
 def _chunks(keys: Iterator[bytes]) -> Iterator[list[bytes]]:

@@ -15,8 +15,6 @@ _READS = ("EVAL return 1 key", "HGET key f", "HGETALL key", "HMGET key f", "XRAN
 """What loads a position or a backlog."""
 _OTHERS = (
     "EXISTS key",
-    "EXPIRE key 1",
-    "PEXPIRE key 1",
     "SCAN 0 COUNT 1",
     "XADD key NOMKSTREAM * f v",
     "XDEL key 1",

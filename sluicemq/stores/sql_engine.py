@@ -1,4 +1,4 @@
-"""SQLite, PostgreSQL and MySQL engines: connection setup, migrations and transaction isolation."""
+"""SQLite, PostgreSQL and MySQL engines: connection setup, schemas and transaction isolation."""
 
 import fcntl
 import os
@@ -12,17 +12,26 @@ from importlib.resources.abc import Traversable
 from pathlib import Path
 from typing import Any
 
-from alembic import command
-from alembic.config import Config
-from alembic.runtime.migration import MigrationContext
-from alembic.script import ScriptDirectory
-from sqlalchemy import Connection, Engine, create_engine, event, exc, inspect, make_url, text
+from sqlalchemy import (
+    Connection,
+    Engine,
+    Text,
+    column,
+    create_engine,
+    event,
+    exc,
+    inspect,
+    make_url,
+    select,
+    table,
+    text,
+)
 from sqlalchemy.engine import URL, ExceptionContext
 
 from sluicemq.stores import mysql
-from sluicemq.stores.errors import StoreUnavailableError, StoreUrlError
+from sluicemq.stores.errors import StoreUnavailableError, StoreUrlError, StoreVersionError
+from sluicemq.stores.schemas import SESSIONS, Schema
 
-_MIGRATION_LOCK = 0x51_CE  # PostgreSQL advisory lock key; arbitrary, but the same in every process
 _WAIT_SECONDS = 30  # for another writer of the same file
 _SOCKET_TIMEOUT = 30
 """A server's read timeout in seconds, unless the URL sets `socket_timeout`. A batch's statements take far less."""
@@ -37,37 +46,35 @@ _migrating = threading.Lock()
 """Alembic uses module-level state, so a process can run only one migration at a time."""
 
 
-def create(
-    url: str,
-    shown_url: str,
-    scripts: Traversable | None = None,
-    lock: int = _MIGRATION_LOCK,
-) -> Engine:
-    """Create an engine and apply pending migrations.
-
-    Args:
-        url: The database URL.
-        shown_url: The URL without its password.
-        scripts: The Alembic script directory, possibly inside a wheel; defaults to the session store's.
-        lock: The lock key for this schema's migrations.
+def create(url: str, shown_url: str, schema: Schema = SESSIONS) -> Engine:
+    """An engine on a database that has this release's schema. An empty one gets it.
 
     Raises:
         StoreUrlError: The URL is invalid, or its driver is not installed.
         StoreUnavailableError: The database is unavailable.
+        StoreVersionError: The database is of another release.
     """
+    engine = connect(url, shown_url)
+    try:
+        found = establish(engine, schema)
+    except exc.SQLAlchemyError as error:
+        engine.dispose()
+        raise StoreUnavailableError(shown_url, reason(error)) from error
+    if found != schema.revision:
+        engine.dispose()
+        raise StoreVersionError(schema.mismatch(shown_url, found))
+    return engine
+
+
+def connect(url: str, shown_url: str) -> Engine:
+    """An engine on a store, whatever its schema; `shown_url` has no password. Raises `StoreUrlError`."""
     try:
         parsed = parse_url(url)
-        engine = _sqlite(parsed) if parsed.drivername == "sqlite" else server(parsed)
+        return _sqlite(parsed) if parsed.drivername == "sqlite" else server(parsed)
     except ModuleNotFoundError as error:
         raise StoreUrlError(missing_driver(shown_url, error)) from error
     except (exc.ArgumentError, ValueError) as error:
         raise StoreUrlError(f"invalid store URL {shown_url}: {error}") from error
-    try:
-        migrate(engine, scripts or files("sluicemq.stores.migrations"), lock)
-    except exc.SQLAlchemyError as error:
-        engine.dispose()
-        raise StoreUnavailableError(shown_url, reason(error)) from error
-    return engine
 
 
 def parse_url(url: str) -> URL:
@@ -80,7 +87,7 @@ def parse_url(url: str) -> URL:
     return parsed.set(drivername=_DRIVERS.get(parsed.drivername, parsed.drivername))
 
 
-def lacks_table(url: str, table: str) -> bool:
+def lacks_table(url: str, name: str) -> bool:
     """Whether a database lacks a table, or is a missing file. It creates and changes nothing.
 
     False for a URL that is invalid or has no driver, which opening the database explains.
@@ -90,19 +97,7 @@ def lacks_table(url: str, table: str) -> bool:
     """
     try:
         with _unchanged(url) as connection:
-            return connection is None or not inspect(connection).has_table(table)
-    except _URL_ERRORS:
-        return False
-
-
-def needs_migration(url: str, scripts: Traversable, version_table: str) -> bool:
-    """Whether `migrate` has work to do. Otherwise like `lacks_table`."""
-    try:
-        with _unchanged(url) as connection, _in_folder(scripts) as folder:
-            if connection is None:
-                return True
-            context = MigrationContext.configure(connection, opts={"version_table": version_table})
-            return context.get_current_revision() != ScriptDirectory(str(folder)).get_current_head()
+            return connection is None or not inspect(connection).has_table(name)
     except _URL_ERRORS:
         return False
 
@@ -279,22 +274,50 @@ def _enable_wal(connection: Any, folder: Path) -> None:
         os.close(descriptor)
 
 
-def migrate(engine: Engine, scripts: Traversable, lock: int) -> None:
-    """Apply pending migrations. Safe across processes and threads, since gateways and sinks start together.
+def establish(engine: Engine, schema: Schema) -> str:
+    """Create the schema unless the database has some revision of it, and return the revision that it then has."""
+    with engine.connect() as connection:
+        if _revision(connection, schema) == schema.revision:
+            return schema.revision
+    # Gateways and sinks start together, so another one may be creating it.
+    with _changing(engine, schema) as connection:
+        if found := _revision(connection, schema):
+            return found
+        _run_alembic(connection, schema, schema.revision)
+    return schema.revision
 
-    Args:
-        engine: The database.
-        scripts: The Alembic script directory, possibly inside a wheel.
-        lock: The lock key for this schema's migrations.
-    """
-    config = Config()
-    named = mysql.named_lock(engine, lock, _SLOW_SECONDS) if engine.dialect.name == "mysql" else nullcontext()
-    with _migrating, named, _in_folder(scripts) as folder, begin_slow(writing(engine)) as connection:
-        config.set_main_option("script_location", str(folder))
+
+def migrate(engine: Engine, schema: Schema, revision: str) -> None:
+    """Apply the revisions up to this one. Only `admin.upgrade` may do that to a database that has data."""
+    with _changing(engine, schema) as connection:
+        _run_alembic(connection, schema, revision)
+
+
+def _revision(connection: Connection, schema: Schema) -> str | None:
+    if not inspect(connection).has_table(schema.version_table):
+        return None
+    return connection.scalar(select(column("version_num", Text)).select_from(table(schema.version_table)))
+
+
+@contextmanager
+def _changing(engine: Engine, schema: Schema) -> Iterator[Connection]:
+    """A transaction in which no other process or thread changes the schema."""
+    is_mysql = engine.dialect.name == "mysql"
+    named = mysql.named_lock(engine, schema.lock, _SLOW_SECONDS) if is_mysql else nullcontext()
+    with _migrating, named, begin_slow(writing(engine)) as connection:
         if engine.dialect.name == "postgresql":
-            connection.execute(text("SELECT pg_advisory_xact_lock(:lock)"), {"lock": lock})
-        config.attributes["connection"] = connection
-        command.upgrade(config, "head")
+            connection.execute(text("SELECT pg_advisory_xact_lock(:lock)"), {"lock": schema.lock})
+        yield connection
+
+
+def _run_alembic(connection: Connection, schema: Schema, revision: str) -> None:
+    from alembic import command  # most starts need none
+    from alembic.config import Config
+
+    with _in_folder(files(schema.scripts)) as folder:
+        config = Config(attributes={"connection": connection})
+        config.set_main_option("script_location", str(folder))
+        command.upgrade(config, revision)
 
 
 @contextmanager

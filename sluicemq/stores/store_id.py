@@ -23,7 +23,7 @@ class IdentifiedStore:
         self.location = location_of(url)
 
     def read_id(self) -> str | None:
-        """The store's id; None if it is new, was emptied, or only earlier releases have used it."""
+        """The store's id; None if it has none yet, or was emptied."""
         position = self._store.partition_position(_PARTITION)
         return None if position is None else f"{position.next_offset:0{_DIGITS}x}"
 

@@ -14,7 +14,7 @@
 --       All share one hash tag.
 -- ARGV: where the batch begins and ends (next offsets, '-' for none), the deduplication state at its beginning, marks,
 --       the `unfinished_clients` that KEYS include ('' for none), all clients in KEYS (JSON),
---       now (ms), TTL of keys (ms), limit of messages, the time before which an expiry is soon (ms),
+--       now (ms), the version of the keys, limit of messages, the time before which an expiry is soon (ms),
 --       whether any message is added (1 or 0), the number of bodies, and each one's digest and content;
 --       then for each client: its id, what marks a shared message's headers ('-' for nothing), the five numbers of
 --       its `Settlement`, `trim_below`, whether to count what is cleared (1 or 0), cleared ('-' for none),
@@ -24,8 +24,7 @@
 --       then whether seen is replaced (1 or 0), and (client id, line) for each line to write there.
 -- Returns: 'written', messages dropped, expired and discarded, commands issued, and a list of (client id, reason,
 --          count); or 'stale' and the stored position;
---          or 'unfinished' and the clients to include;
---          or 'unindexed' if an earlier release has stored messages without their expiries.
+--          or 'unfinished' and the clients to include.
 
 local commands, at = 0, 0
 
@@ -40,30 +39,28 @@ local function take()
 end
 
 local begins, ends, repeats, marks, included, clients = take(), take(), take(), take(), take(), take()
-local now, ttl, limit, soon, adds = take(), take(), tonumber(take()), take(), take() == '1'
+local now, version, limit, soon, adds = take(), take(), tonumber(take()), take(), take() == '1'
 local position, seen, nothing, overflowing = KEYS[1], KEYS[2], KEYS[3], KEYS[4]
-local stored = call('HMGET', position, 'next', 'indexed', 'unfinished_end', 'unfinished_clients')
+local stored = call('HMGET', position, 'next', 'unfinished_end', 'unfinished_clients')
 local stands = stored[1] or '-'
 if stands ~= begins then
   return {'stale', stands}
 end
-if adds and stored[1] and not stored[2] then
-  return {'unindexed'}
-end
-local from, unfinished_end = stored[1] or '0', stored[3] or '0'
+local from, unfinished_end = stored[1] or '0', stored[2] or '0'
 local is_retry = tonumber(unfinished_end) > tonumber(from)
-if is_retry and stored[4] ~= included then
-  return {'unfinished', stored[4]}
+if is_retry and stored[3] ~= included then
+  return {'unfinished', stored[3]}
 end
 if tonumber(unfinished_end) < tonumber(ends) then
   unfinished_end = ends
 end
 -- A full server refuses a script only at its first write, and only if that command can allocate. So a batch that adds
 -- no message begins with a deletion and always passes; any other is refused before it has changed anything.
-if adds then
-  call('HSET', position, 'indexed', 1)
-else
+if not adds then
   call('DEL', nothing)
+end
+if not stored[1] then
+  call('HSET', position, 'version', version)
 end
 call('HSET', position, 'unfinished_end', unfinished_end, 'unfinished_clients', clients)
 
@@ -214,7 +211,7 @@ local function trim(queue, messages, expiries)
       if #entries > 0 then
         add_to_overflow(queue, entries)
       end
-      local deleted = call('XDEL', messages, id) -- 0 if an earlier release has deleted it
+      local deleted = call('XDEL', messages, id) -- 0 if release.lua has cleared it
       excess, expired = excess - deleted, expired + (has_expired and deleted or 0)
     end
     call('ZREMRANGEBYRANK', expiries, 0, #first / 2 - 1)
@@ -286,7 +283,6 @@ for key = first_client, #KEYS, 4 do
     kept[offset] = true
     if add(messages, offset .. '-1', headers, value, bodies) and expires_at ~= '-' then
       call('ZADD', expiries, expires_at, offset .. '-1')
-      expires = true
     end
   end
   if is_retry then
@@ -297,10 +293,6 @@ for key = first_client, #KEYS, 4 do
   end
   if added > 0 then
     trim(queue, messages, expiries)
-    call('PEXPIRE', messages, ttl)
-    if expires then
-      call('PEXPIRE', expiries, ttl)
-    end
   elseif call('XLEN', messages) == 0 then
     call('DEL', messages, expiries) -- an emptied stream stays a key, and there may be a million clients
   end

@@ -17,7 +17,7 @@ from edge.mqtt.events import AuthReceived, ConnectReceived
 from edge.mqtt.reason_codes import ReasonCode
 from sluicemq.contracts.link.port import Link
 from sluicemq.contracts.state_record import Authentication
-from sluicemq.identity.errors import DatabaseUnavailableError, IdentityError
+from sluicemq.identity.errors import DatabaseUnavailableError, DatabaseVersionError, IdentityError
 from sluicemq.telemetry.background import watched
 from sluicemq.telemetry.counters import Counters
 from sluicemq.telemetry.health import Check, Failure
@@ -105,6 +105,8 @@ class RetriedAccess:
         while self._access is None:
             try:
                 self._access = await self._open(link)
+            except DatabaseVersionError:  # no outage, so the edge exits
+                raise
             except IdentityError as error:
                 if str(error) != str(self._error):
                     log.warning("Rejecting all clients until the identity database is loaded: %s", error)

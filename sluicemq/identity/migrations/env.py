@@ -2,12 +2,12 @@
 
 from alembic import context
 
-from sluicemq.identity.engine import VERSION_TABLE
 from sluicemq.identity.models import Model
+from sluicemq.stores.schemas import IDENTITY
 
 context.configure(
     connection=context.config.attributes["connection"],
     target_metadata=Model.metadata,
-    version_table=VERSION_TABLE,
+    version_table=IDENTITY.version_table,
 )
 context.run_migrations()

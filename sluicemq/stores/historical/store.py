@@ -4,16 +4,15 @@ import itertools
 import logging
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from importlib.resources import files
 from typing import Any
 
 from sqlalchemy import Connection, delete, insert, select
 
 from sluicemq.contracts.historical_record import HistoricalRecord
+from sluicemq.stores import schemas
 from sluicemq.stores.historical.tables import POSITIONS, VALUES
 from sluicemq.stores.log_positions import LogDatabase
 
-_MIGRATION_LOCK = 0x51_57  # PostgreSQL advisory lock key; arbitrary, but the same in every process
 _LATE_MS = 3_600_000  # far longer than a report waits for Kafka
 
 _log = logging.getLogger(__name__)
@@ -37,9 +36,7 @@ class StatisticsStore:
 
     def __init__(self, url: str) -> None:
         """Open the database; see `LogDatabase`."""
-        self._database = LogDatabase(
-            url, files("sluicemq.stores.historical.migrations"), _MIGRATION_LOCK, POSITIONS
-        )
+        self._database = LogDatabase(url, schemas.STATISTICS, POSITIONS)
         self.positions = self._database.positions
         self.misconfiguration = self._database.misconfiguration
         self.close = self._database.close

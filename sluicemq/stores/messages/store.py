@@ -4,18 +4,16 @@ import heapq
 import itertools
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from importlib.resources import files
 from typing import Any
 
 from sqlalchemy import ColumnElement, Connection, Select, bindparam, delete, func, insert, select, update
 
 from sluicemq.formats.headers import Headers
 from sluicemq.formats.topics import matches, shape_of, validate_filter, validate_topic
-from sluicemq.stores import stored_headers
+from sluicemq.stores import schemas, stored_headers
 from sluicemq.stores.log_positions import LogDatabase
 from sluicemq.stores.messages.tables import MESSAGES, POSITIONS, TOPICS
 
-_MIGRATION_LOCK = 0x51_3E  # arbitrary, but the same in every process
 _MAX_PARAMETERS = 500
 """Parameters per statement; databases allow only a few thousand."""
 _PREFIX_LENGTH = 1_000
@@ -98,9 +96,7 @@ class MessageStore:
 
     def __init__(self, url: str) -> None:
         """Open the database; see `LogDatabase`."""
-        self._database = LogDatabase(
-            url, files("sluicemq.stores.messages.migrations"), _MIGRATION_LOCK, POSITIONS, supports_mysql=True
-        )
+        self._database = LogDatabase(url, schemas.MESSAGES, POSITIONS, supports_mysql=True)
         self.positions = self._database.positions
         self.misconfiguration = self._database.misconfiguration
         self.close = self._database.close

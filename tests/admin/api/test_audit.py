@@ -11,7 +11,6 @@ from admin.api.caller import CSRF_HEADER
 from sluicemq.contracts import drain_record
 from sluicemq.identity.audit import AuditTrail
 from sluicemq.identity.dump import dump_rows
-from sluicemq.identity.models import AuditRow
 from sluicemq.identity.roles import UserRole
 from tests.admin.api.changing_requests import EXAMPLES, SECRET, kafka_writes, operations
 from tests.admin.api.conftest import PASSWORD
@@ -116,17 +115,6 @@ def test_only_the_secret_parts_of_urls_are_removed(services):
     }
     services.audit.record("ann", "cli", "host", "blocked add", {"reasons": list(kept)})
     assert [entry.details["reasons"] for entry in services.audit.entries()] == [list(kept.values())]
-
-
-def test_an_entry_of_an_earlier_release_is_listed_and_found(admin, services):
-    action, details = "DELETE /nodes/{node}/drain", {"node": "gw3", "summary": "a query parameter"}
-    with services.database.writing() as session:
-        origin = {"user_name": "ann", "source": "api", "address": ""}
-        session.add(
-            AuditRow(id="0", at=0, expires_at=2**62, action=action, details=json.dumps(details), **origin)
-        )
-    [found] = trail(admin, search=action)["items"]
-    assert (found["action"], found["summary"], found["details"]) == (action, action, details)
 
 
 def test_entries_expire_after_their_writers_retention(services, monkeypatch):

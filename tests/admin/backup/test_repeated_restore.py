@@ -17,6 +17,7 @@ from sluicemq.identity.dump import dump_rows, load_rows
 from sluicemq.identity.errors import InvalidError
 from sluicemq.identity.stored_credentials import StoredCredentials
 from sluicemq.stores import open_store
+from sluicemq.stores.schemas import IDENTITY
 from sluicemq.stores.store_id import IdentifiedStore
 from tests.sluicemq.identity.conftest import both, clock, database, open_it, server
 
@@ -47,7 +48,7 @@ def restore_again(database, settings, tmp_path, monkeypatch):
     ]
     writer = folder.Writer(tmp_path / "backup", print)
     writer.write(folder.IDENTITY, [*shared, *(Row(*row) for row in dump_rows(database))])
-    writer.finish(folder.Manifest(1, "id", 0, True, [], 1_000, {}, writer.files))
+    writer.finish(folder.Manifest(1, "id", 0, True, [], 1_000, {}, writer.files, {}, IDENTITY.revision))
 
     kafka = MagicMock(settings=settings)
     kafka.read.return_value = kafka.__enter__.return_value = kafka

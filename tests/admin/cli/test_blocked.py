@@ -125,17 +125,6 @@ def test_code_fences_are_skipped(sluicemq: Command, lines: tuple[str, str]) -> N
     assert blocks(sluicemq) == [Block(Subject.CLIENT_ID, "a")]
 
 
-def test_a_stored_block_that_cannot_match_is_named_and_removable(
-    sluicemq: Command, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    with monkeypatch.context() as patch:
-        patch.setattr(Block, "checked", Block.normalized)
-        sluicemq.works("blocked add 10.0.0.0/8 --by address --pattern")
-    assert "cannot match" in sluicemq.works("blocked list").err
-    sluicemq.works("blocked remove 10.0.0.0/8 --by address --pattern")
-    assert blocks(sluicemq) == []
-
-
 def test_unauthorized(sluicemq: Command) -> None:
     database = open_database(sluicemq.url)
     now = int(time.time() * 1000)

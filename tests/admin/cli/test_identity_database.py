@@ -3,9 +3,8 @@
 import sqlite3
 from contextlib import closing
 
-from alembic import command
-
-from sluicemq.identity.database import open_database
+from sluicemq.stores.schemas import IDENTITY
+from tests.admin.upgrade.old_databases import old_database
 
 
 def test_a_new_database_is_announced_and_a_dry_run_creates_none(sluicemq, tmp_path, monkeypatch):
@@ -32,14 +31,12 @@ def test_a_backup_leaves_an_unrelated_database_untouched(sluicemq, tmp_path):
     assert list(tmp_path.iterdir()) == [other]
 
 
-def test_a_dry_run_migrates_no_database(sluicemq, tmp_path, monkeypatch):
-    old, upgrade = tmp_path / "old.db", command.upgrade
-    with monkeypatch.context() as patched:
-        patched.setattr(command, "upgrade", lambda config, _head: upgrade(config, "0004"))
-        open_database(f"sqlite:///{old}").close()
+def test_no_command_migrates_an_older_database(sluicemq, tmp_path):
+    old = tmp_path / "old.db"
+    with old_database(f"sqlite:///{old}", IDENTITY, "0004"):
+        pass
     before = old.read_bytes()
-    line = f"blocked import {sluicemq.file('b.csv', 'value', 'pump-7')} --database sqlite:///{old} --dry-run"
-    assert "migrat" in sluicemq.fails(line, status=2)
+    line = f"blocked import {sluicemq.file('b.csv', 'value', 'pump-7')} --database sqlite:///{old}"
+    for attempt in (line, f"{line} --dry-run"):
+        assert "cluster upgrade --stores-only --database" in sluicemq.fails(attempt, status=1)
     assert old.read_bytes() == before
-    sluicemq.works(f"blocked list --database sqlite:///{old}")
-    sluicemq.works(line)

@@ -81,7 +81,7 @@ def test_each_drop_is_counted_with_its_reason(sink):
 
 def test_a_wrong_clock_on_the_redis_server_expires_no_key(sink):
     key = sink.store._key(PARTITION, "messages", "c")
-    assert sink.store._client.ttl(key) > 50 * 365 * DAY
+    assert sink.store._client.ttl(key) == -1
 
 
 @pytest.mark.parametrize("sink", ["redis", "sqlite"], indirect=True)

@@ -2,31 +2,24 @@
 
 import json
 from dataclasses import replace
-from importlib.resources import files
 
 import pytest
-from alembic import command
-from alembic.config import Config
-from sqlalchemy import create_engine, insert, update
 
 from sluicemq.identity.answers import Failure, Rules
 from sluicemq.identity.attempt import ConnectAttempt
 from sluicemq.identity.basic import BasicProvider
 from sluicemq.identity.changes import recording
 from sluicemq.identity.credentials import ANONYMOUS, BasicCredentials, ScramCredentials, X509Credentials
-from sluicemq.identity.credentials_row import columns
-from sluicemq.identity.dump import dump_rows, is_loaded, load_rows
+from sluicemq.identity.dump import dump_rows, load_rows
 from sluicemq.identity.errors import InvalidError
 from sluicemq.identity.imports.credentials_export import export_credentials
 from sluicemq.identity.imports.credentials_file import import_credentials
 from sluicemq.identity.limits import Limits, with_typed_limits
-from sluicemq.identity.models import CredentialsRow
 from sluicemq.identity.passwords import hash_password, scram_verifiers
 from sluicemq.identity.providers.anonymous import AnonymousProvider
 from sluicemq.identity.providers.scram import ScramProvider
 from sluicemq.identity.providers.x509 import X509Provider
 from sluicemq.identity.stored_credentials import StoredCredentials
-from sluicemq.stores.sql_engine import parse_url
 from tests.edge.gateway.listeners.guarded.authority import Authority
 from tests.sluicemq.identity.providers.test_scram import SECRET, ForeignClient, played
 
@@ -55,12 +48,6 @@ def stored(database):
 
 def content(database):
     return [replace(credentials, id=None, revision=0) for credentials in StoredCredentials(database).list()]
-
-
-def as_in_revision_4(row):
-    added = ("disabled", "max_connections", "publish_rate", "max_subscriptions")
-    added += "mount_point", "client_id_prefix", "all_tenants"
-    return {column: value for column, value in row.items() if column not in added}
 
 
 async def test_no_provider_passes_a_disabled_client_on(stored, tmp_path):
@@ -126,30 +113,6 @@ def test_an_invalid_limit_changes_nothing(stored, database):
                 import_credentials(stored, f'name,{header}\nann,"{cell}"')
             assert "s3cret" not in str(caught.value)
     assert content(database) == DISABLED
-
-
-def test_a_database_and_a_backup_of_revision_4_open(server, open_it, database):
-    url = server.fresh()["url"]
-    engine = create_engine(parse_url(url))
-    with engine.begin() as connection:
-        config = Config(attributes={"connection": connection})
-        config.set_main_option("script_location", str(files("sluicemq.identity.migrations")))
-        command.upgrade(config, "0004")
-        connection.execute(insert(CredentialsRow).values(as_in_revision_4(columns(ANN, 1))))
-    engine.dispose()
-    migrated = open_it(url)
-    assert content(migrated) == [replace(ANN, all_tenants=True)]
-    backup = [(table, as_in_revision_4(row)) for table, row in dump_rows(migrated)]
-    load_rows(database, backup)
-    assert content(database) == content(migrated)
-    assert is_loaded(database, backup)
-
-
-@pytest.mark.usefixtures("stored")
-def test_an_earlier_release_can_change_them_but_not_enable_them(database):
-    with database.writing() as session:
-        session.execute(update(CredentialsRow).filter_by(name="ann").values(password_hash="new"))
-    assert content(database)[0] == replace(DISABLED[0], password_hash="new")
 
 
 def test_credentials_can_be_changed_while_their_new_password_is_hashed(stored, monkeypatch):

@@ -7,7 +7,6 @@ import pytest
 from sluicemq.identity.audit import CLI, AuditTrail
 from sluicemq.identity.database import BATCH_ROWS
 from sluicemq.identity.dump import dump_rows, is_loaded, is_unused, load_rows
-from sluicemq.identity.errors import InvalidError
 from sluicemq.identity.logins import Logins
 from sluicemq.identity.users import Users
 
@@ -37,10 +36,3 @@ def test_a_copy_is_whole_and_can_be_added_to(database, both):
     Users(both).add("bob", PASSWORD)
     assert Users(both).count() == 2
     assert not is_loaded(both, rows)
-
-
-def test_rows_of_a_newer_schema_change_nothing(database):
-    before = saved(database)
-    with pytest.raises(InvalidError, match="upgrade"):
-        load_rows(database, [("admin_user", {"new_column": 1})])
-    assert saved(database) == before

@@ -1,6 +1,5 @@
 """Mount points and client id prefixes of stored credentials, of CSV files and of tokens."""
 
-import json
 from dataclasses import replace
 
 import jwt
@@ -9,7 +8,6 @@ import pytest
 from sluicemq.identity.answers import Failure
 from sluicemq.identity.attempt import ConnectAttempt
 from sluicemq.identity.credentials import BasicCredentials
-from sluicemq.identity.dump import dump_rows
 from sluicemq.identity.errors import InvalidError
 from sluicemq.identity.imports.credentials_export import export_credentials
 from sluicemq.identity.imports.credentials_file import import_credentials
@@ -48,15 +46,12 @@ def test_no_way_of_storing_puts_one_inside_another_or_beside_its_twin(both):
     assert stored.mount_points() == ["eu/acme", "eu/acme2", "eu2"]
 
 
-def test_an_earlier_release_takes_confined_credentials_for_disabled_ones(database):
+def test_confined_credentials_are_stored_as_given(database):
     stored = StoredCredentials(database)
     wanted = [fleet("a", "acme"), fleet("b", "", client_id_prefix="b-"), fleet("c", "acme", is_enabled=False)]
     for credentials in wanted:
         stored.add(credentials)
     assert [replace(credentials, id=None, revision=0) for credentials in stored.list()] == wanted
-    for row in (row for table, row in dump_rows(database) if table == "mqtt_credentials"):
-        assert (row["password_hash"], json.loads(row["subscribe_rules"])) == ("!", [])
-        assert row["disabled"] is not None
 
 
 def test_a_file_keeps_them_and_names_what_widens(database):

@@ -1,15 +1,11 @@
 """Expired messages take no room in a queue, on every backend."""
 
 import random
-from contextlib import closing
 
 import pytest
-from alembic import command
-from alembic.config import Config
 
-from sluicemq.stores import Limits, open_store
+from sluicemq.stores import Limits
 from sluicemq.stores.expiry import expires_at_ms
-from sluicemq.stores.redis import RedisStore
 from tests.sluicemq.stores.rows import (
     HEADERS,
     acked,
@@ -101,34 +97,6 @@ def test_the_commands_of_a_write_do_not_grow_with_the_queue(reopen, clock):
         write(store, message(start + size, client_id))
         costs.append(store.operations - before)
     assert costs[0] == costs[1]
-
-
-@pytest.mark.integration
-def test_messages_that_an_earlier_release_stored_are_indexed(server, clock):
-    arguments = server.fresh() | {"limits": Limits(messages=1_200), "clock": clock}
-    with closing(open_store(**arguments)) as store:
-        damaged = message(1, headers=(("message-expiry", b"soon"), *HEADERS))
-        write(store, message(0), damaged, *(expiring(offset, clock, 1) for offset in range(2, 1_200)))
-        before = store.backlog(0, "a")
-        remove_index(store)
-    clock.now += 1
-    with closing(open_store(**arguments)) as store:
-        assert store.backlog(0, "a") == before
-        assert write(store, *map(message, range(1_200, 2_398))) == 0
-        assert offsets(store) == [0, 1, *range(1_200, 2_398)]
-
-
-def remove_index(store):
-    """Leave what the previous release would have written."""
-    if isinstance(store, RedisStore):
-        assert store._client.delete(store._key(0, "expiries", "a"))
-        assert store._client.hdel(store._key(0, "position"), "indexed")
-        return
-    config = Config()
-    config.set_main_option("script_location", "stores:migrations")
-    with store._writer.begin() as connection:
-        config.attributes["connection"] = connection
-        command.downgrade(config, "0002")
 
 
 @pytest.mark.parametrize(

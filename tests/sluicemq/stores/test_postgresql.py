@@ -5,27 +5,22 @@ import random
 import signal
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
-from importlib.resources import files
 
 import psycopg
 import pytest
-from alembic import command
-from alembic.config import Config
-from sqlalchemy import create_engine, text
+from sqlalchemy import text
 
-from sluicemq.contracts.persisted_log import Repeats
 from sluicemq.stores import StoreUnavailableError, open_store, sql_engine
-from sluicemq.stores.messages import ArrivedMessage, MessageRange, MessageStore
+from sluicemq.stores.messages import MessageStore
+from sluicemq.stores.schemas import SESSIONS
 from tests.sluicemq.stores.databases import DATABASES
-from tests.sluicemq.stores.rows import acked, message, offsets, write
+from tests.sluicemq.stores.rows import message, offsets, write
 from tests.sluicemq.stores.servers import eventually, pgbouncer, running
 from tests.sluicemq.stores.test_bodies import broadcast, sink
 
 pytestmark = pytest.mark.integration
 
 INCOMPRESSIBLE = random.Random(0).randbytes(30_000).hex()
-COMPRESSIBLE = "ä" * 3_000
-"""Too long for a key, yet accepted by the first schema, because PostgreSQL compresses index entries."""
 
 
 @pytest.fixture(scope="module")
@@ -37,53 +32,6 @@ def postgresql():
 @pytest.fixture
 def url(postgresql):
     return postgresql.fresh()["url"]
-
-
-@pytest.fixture(params=["postgresql", "sqlite"])
-def any_url(request, tmp_path):
-    return f"sqlite:///{tmp_path}/db" if request.param == "sqlite" else request.getfixturevalue("url")
-
-
-@contextmanager
-def first_schema(url, migrations):
-    engine, config = create_engine(sql_engine.parse_url(url)), Config()
-    config.set_main_option("script_location", str(files(migrations)))
-    with engine.begin() as connection:
-        config.attributes["connection"] = connection
-        command.upgrade(config, "0001")
-        yield lambda statement, **values: connection.execute(text(statement), values)
-    engine.dispose()
-
-
-def test_sessions_of_the_first_schema_open_whole(any_url):
-    clients = ("short", "x" * 1_024, COMPRESSIBLE)
-    with first_schema(any_url, "sluicemq.stores.migrations") as execute:
-        execute("INSERT INTO persisted_position VALUES (0, 9, :marks, 0)", marks='{"0":5}')
-        for client in clients:
-            execute("INSERT INTO persisted_seen VALUES (0, :id, :seen)", id=client, seen='{"0":[""]}')
-            execute("INSERT INTO persisted_message VALUES (0, :id, 3, 0, '[]', :v)", id=client, v=b"v")
-            execute("INSERT INTO persisted_received VALUES (0, :id, 2)", id=client)
-    with closing(open_store(any_url, clock=lambda: 0)) as store:
-        for number, client in enumerate(clients):
-            backlog = store.backlog(0, client)
-            assert ([message.value for message in backlog.messages], backlog.received) == ([b"v"], {2})
-            assert Repeats.from_json(backlog.position.repeats).is_repeat(0, 5, client, "f")
-            write(store, acked(9 + number, 2, 3, client_id=client))
-        assert store.counts().messages == 0
-
-
-def test_a_message_store_of_the_first_schema_accepts_the_longest_topics(any_url):
-    with first_schema(any_url, "sluicemq.stores.messages.migrations") as execute:
-        execute("INSERT INTO message_topic (topic, last_offset) VALUES ('old', 7)")
-    topics = ["old", f"{INCOMPRESSIBLE}/a", f"{INCOMPRESSIBLE}/b"]
-    arrived = [ArrivedMessage(at, at, topic, INCOMPRESSIBLE, 1, [], b"") for at, topic in enumerate(topics)]
-    with closing(MessageStore(any_url)) as store:
-        store.write(0, None, 3, arrived)
-        store.write(1, None, 3, arrived)
-        assert [store.last_offset(topic) for topic in topics] == [9, 2, 2]
-        assert {message.topic for message in store.find(MessageRange(f"{INCOMPRESSIBLE}/+"))} == set(
-            topics[1:]
-        )
 
 
 @contextmanager
@@ -154,7 +102,7 @@ def test_a_database_works_behind_pgbouncer_and_leaves_nothing_in_its_sessions(ur
 def test_a_migration_behind_pgbouncer_waits_for_another(url):
     with pgbouncer(url, sessions=2) as pooled, ThreadPoolExecutor() as threads:
         with psycopg.connect(pooled, prepare_threshold=None) as other:
-            other.execute("SELECT pg_advisory_xact_lock(%s)", [sql_engine._MIGRATION_LOCK])
+            other.execute("SELECT pg_advisory_xact_lock(%s)", [SESSIONS.lock])
             opening = threads.submit(open_store, pooled)
             eventually(lambda: other.execute("SELECT 1 FROM pg_locks WHERE NOT granted").fetchone())
         with closing(opening.result()) as store:

@@ -50,7 +50,6 @@ def test_the_rule_allows_every_operation(url, admin, clock):
         store.check_requirements()
         assert not admin.keys()
         write(store, expiring(0, clock, 1), message(1))
-        admin.hdel("tbmq:{p0}:position", "indexed")
         write(store, message(2), message(3), cleared(4, "b"))
         assert (list(store.overflows(0)), drop(store)) == (["a"], 2)
         store.release(0, batch_for(store, acked(6, 2)).clients)

@@ -99,12 +99,3 @@ def upgrade() -> None:
         _number("attempts"),
     )
     op.create_index("ix_unauthorized_client_last_at", "unauthorized_client", ["last_at"])
-
-
-def downgrade() -> None:
-    """Drop the tables and their data."""
-    for table in (
-        "unauthorized_client", "blocked_client", "shared_subscription", "admin_user_credentials", "admin_user",
-        "mqtt_credentials", "identity_revision",
-    ):  # fmt: skip
-        op.drop_table(table)

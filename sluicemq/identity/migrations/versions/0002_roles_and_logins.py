@@ -26,9 +26,3 @@ def upgrade() -> None:
         sa.Column("expires_at", sa.BigInteger, nullable=False),
     )
     op.create_index("ix_admin_login_user_id", "admin_login", ["user_id"])
-
-
-def downgrade() -> None:
-    """Revoke all tokens and give every user full access."""
-    op.drop_table("admin_login")
-    op.drop_column("admin_user", "role")

@@ -26,9 +26,3 @@ def upgrade() -> None:
         sa.Column("value", TEXT, nullable=False),
     )
     op.bulk_insert(_REVISIONS, [{"table_group": "authentication", "revision": 0}])
-
-
-def downgrade() -> None:
-    """Drop the stored settings; gateways fall back to their local configuration."""
-    op.drop_table("authentication_choice")
-    op.execute(_REVISIONS.delete().where(_REVISIONS.c.table_group == "authentication"))

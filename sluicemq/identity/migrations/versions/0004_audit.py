@@ -15,19 +15,17 @@ depends_on = None
 
 
 def upgrade() -> None:
-    """Create an empty table."""
+    """Create an empty table. MySQL commits it before its index, so an interrupted migration may have left it."""
     op.create_table(
         "audit_entry",
         sa.Column("id", KEY, primary_key=True),
         sa.Column("at", sa.BigInteger, nullable=False),
-        sa.Column("expires_at", sa.BigInteger, nullable=False, index=True),
+        sa.Column("expires_at", sa.BigInteger, nullable=False),
         *(
             sa.Column(name, TEXT, nullable=False)
             for name in ("user_name", "source", "address", "action", "details")
         ),
+        if_not_exists=True,
     )
-
-
-def downgrade() -> None:
-    """Drop the trail."""
-    op.drop_table("audit_entry")
+    if not sa.inspect(op.get_bind()).has_index("audit_entry", "ix_audit_entry_expires_at"):
+        op.create_index("ix_audit_entry_expires_at", "audit_entry", ["expires_at"])

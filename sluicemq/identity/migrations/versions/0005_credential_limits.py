@@ -25,9 +25,3 @@ def upgrade() -> None:
     for name in (*_TEXTS, *_NUMBERS):
         if name not in present:
             op.add_column(_TABLE, sa.Column(name, TEXT) if name in _TEXTS else sa.Column(name, sa.BigInteger))
-
-
-def downgrade() -> None:
-    """Drop the limits. Disabled credentials lose their password and all their rights."""
-    for name in (*_TEXTS, *_NUMBERS):
-        op.drop_column(_TABLE, name)

@@ -28,10 +28,3 @@ def upgrade() -> None:
         op.add_column(_TABLE, sa.Column("client_id_prefix", TEXT))
     if _INDEX not in present:
         op.create_index(_INDEX, _TABLE, ["mount_point"])
-
-
-def downgrade() -> None:
-    """Drop the columns. Credentials that had either are then disabled."""
-    op.drop_index(_INDEX, _TABLE)
-    op.drop_column(_TABLE, "mount_point")
-    op.drop_column(_TABLE, "client_id_prefix")

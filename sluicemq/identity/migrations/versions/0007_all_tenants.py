@@ -17,15 +17,9 @@ _COLUMNS = (("mqtt_credentials", "all_tenants", sa.Boolean()), ("blocked_client"
 
 
 def upgrade() -> None:
-    """Add nullable columns. Null is what a row has meant so far, so a restored backup needs no conversion either."""
+    """Add nullable columns. Null is what a row has meant so far."""
     inspector = sa.inspect(op.get_bind())
     for table, name, kind in _COLUMNS:
         # MySQL commits each step, so an interrupted migration leaves some.
         if name not in {column["name"] for column in inspector.get_columns(table)}:
             op.add_column(table, sa.Column(name, kind))
-
-
-def downgrade() -> None:
-    """Drop the columns. Credentials without a mount point then see all tenants, and every block concerns all."""
-    for table, name, _ in _COLUMNS:
-        op.drop_column(table, name)

@@ -3,11 +3,11 @@
 from alembic import context
 
 from sluicemq.stores.historical.tables import METADATA
+from sluicemq.stores.schemas import STATISTICS
 
 context.configure(
     connection=context.config.attributes["connection"],
     target_metadata=METADATA,
-    # A separate version table, since several schemas may share the database.
-    version_table="historical_version",
+    version_table=STATISTICS.version_table,
 )
 context.run_migrations()

@@ -3,11 +3,11 @@
 from alembic import context
 
 from sluicemq.stores.messages.tables import METADATA
+from sluicemq.stores.schemas import MESSAGES
 
 context.configure(
     connection=context.config.attributes["connection"],
     target_metadata=METADATA,
-    # A separate version table, since several schemas may share the database.
-    version_table="message_store_version",
+    version_table=MESSAGES.version_table,
 )
 context.run_migrations()

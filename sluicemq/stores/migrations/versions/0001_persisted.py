@@ -50,9 +50,3 @@ def upgrade() -> None:
     )
     op.create_index("persisted_message_stored_at", "persisted_message", ["stored_at_ms"])
     op.create_table("persisted_received", _partition(), _client_id(), _log_offset())
-
-
-def downgrade() -> None:
-    """Drop the tables; the log still has what they held."""
-    for table in ("persisted_received", "persisted_message", "persisted_seen", "persisted_position"):
-        op.drop_table(table)

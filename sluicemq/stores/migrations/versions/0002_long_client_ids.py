@@ -29,8 +29,3 @@ def upgrade() -> None:
             if (key := client_key(client_id)) != client_id:
                 values = {"client_id": key} | ({"long_client_id": client_id} if keeps_id else {})
                 connection.execute(table.update().where(table.c.client_id == client_id).values(values))
-
-
-def downgrade() -> None:
-    """Drop the column. Shortened keys cannot be restored: rebuild a store that has any from the log."""
-    op.drop_column("persisted_seen", "long_client_id")

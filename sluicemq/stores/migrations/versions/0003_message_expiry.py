@@ -20,7 +20,7 @@ _PAGE = 1_000  # rows in memory
 
 
 def upgrade() -> None:
-    """Add the column, which earlier releases leave null, and fill it for the existing rows."""
+    """Add the column, and fill it for the existing rows."""
     op.add_column(_TABLE, sa.Column("expires_at_ms", sa.BigInteger))
     key: list[sa.ColumnClause[Any]] = [
         sa.column("kafka_partition", sa.Integer),
@@ -49,9 +49,3 @@ def upgrade() -> None:
     expires = sa.text("expires_at_ms IS NOT NULL")
     columns = ["kafka_partition", "client_id", "expires_at_ms", "log_offset"]
     op.create_index(_INDEX, _TABLE, columns, sqlite_where=expires, postgresql_where=expires)
-
-
-def downgrade() -> None:
-    """Drop the index and the column."""
-    op.drop_index(_INDEX, _TABLE)
-    op.drop_column(_TABLE, "expires_at_ms")

@@ -15,7 +15,7 @@ _TABLE = "persisted_overflow"
 
 
 def upgrade() -> None:
-    """Add the table, which earlier releases ignore."""
+    """Add the table."""
     op.create_table(
         _TABLE,
         sa.Column("kafka_partition", sa.Integer, primary_key=True, autoincrement=False),
@@ -27,8 +27,3 @@ def upgrade() -> None:
         sa.Column("unsettled", sa.BigInteger, nullable=False),
         sa.Column("shared_from", sa.BigInteger),
     )
-
-
-def downgrade() -> None:
-    """Drop the table."""
-    op.drop_table(_TABLE)

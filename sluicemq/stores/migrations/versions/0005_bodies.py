@@ -16,7 +16,7 @@ _DIGESTS = ("headers_digest", "value_digest")
 
 
 def upgrade() -> None:
-    """Add a table and columns, which stay empty while the cluster writes format 1."""
+    """Add a table and columns."""
     op.create_table(
         _BODIES,
         sa.Column("kafka_partition", sa.Integer, primary_key=True, autoincrement=False),
@@ -34,16 +34,3 @@ def upgrade() -> None:
             postgresql_where=is_set,
         )
     op.add_column(_MESSAGES, sa.Column("body_bytes", sa.Integer))
-
-
-def downgrade() -> None:
-    """Drop them, unless they are in use."""
-    if op.get_bind().scalar(sa.select(sa.func.count()).select_from(sa.table(_BODIES))):
-        raise RuntimeError(
-            "Stored messages share their payloads: use `sluicemq backup` and `restore` to go back."
-        )
-    for name in _DIGESTS:
-        op.drop_index(f"{_MESSAGES}_{name}", _MESSAGES)
-        op.drop_column(_MESSAGES, name)
-    op.drop_column(_MESSAGES, "body_bytes")
-    op.drop_table(_BODIES)

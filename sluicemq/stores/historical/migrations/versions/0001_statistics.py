@@ -27,9 +27,3 @@ def upgrade() -> None:
         sa.Column("value", sa.BigInteger, nullable=False),
     )
     op.create_index("statistics_value_at", "statistics_value", ["at_ms"])
-
-
-def downgrade() -> None:
-    """Drop the tables; only data still retained in Kafka can be rebuilt."""
-    for table in ("statistics_value", "statistics_position"):
-        op.drop_table(table)

@@ -56,9 +56,3 @@ def upgrade() -> None:
         sa.Column("payload", BYTES, nullable=False),
     )
     op.create_index("message_at", "message", ["at_ms"])
-
-
-def downgrade() -> None:
-    """Drop the tables; only data still retained in Kafka can be rebuilt."""
-    for table in ("message", "message_topic", "message_position"):
-        op.drop_table(table)

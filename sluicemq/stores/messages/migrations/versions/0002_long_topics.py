@@ -18,10 +18,3 @@ def upgrade() -> None:
         op.execute(
             "ALTER TABLE message_topic ADD CONSTRAINT message_topic_name EXCLUDE USING hash (topic WITH =)"
         )
-
-
-def downgrade() -> None:
-    """Restore the B-tree; fails if a name is too long for it."""
-    if op.get_bind().dialect.name == "postgresql":
-        op.drop_constraint("message_topic_name", "message_topic")
-        op.create_unique_constraint("message_topic_topic_key", "message_topic", ["topic"])
