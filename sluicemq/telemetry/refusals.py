@@ -3,7 +3,7 @@
 import logging
 import time
 
-from cachetools import FIFOCache
+lazy from cachetools import FIFOCache
 
 from sluicemq.contracts.client_activity import Refusal
 from sluicemq.contracts.client_drops import shortened
