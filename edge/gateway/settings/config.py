@@ -72,9 +72,10 @@ class GatewayConfig(
     @property
     def ignored_settings(self) -> list[str]:
         """The changed settings that have no effect in this role, as the user wrote them."""
+        of_coordinators = CoordinatorSection.settings() | {"store": self.settings()["store"]}
         return [
             setting.written_as()
-            for name, setting in CoordinatorSection.settings().items()
+            for name, setting in of_coordinators.items()
             if self.role == "edge" and getattr(self, name) not in (setting.field.default, "")
         ]
 

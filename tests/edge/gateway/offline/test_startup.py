@@ -10,8 +10,10 @@ from edge.gateway.access.access import load_providers
 from edge.gateway.remote_edge import create_edge
 from edge.gateway.settings.config import GatewayConfig
 from sluicemq.configuration.errors import ConfigurationError
-from sluicemq.identity.errors import DatabaseUnavailableError
+from sluicemq.identity.errors import DatabaseUnavailableError, DatabaseVersionError
 from sluicemq.kafka_config.errors import KafkaAccessError
+from sluicemq.stores.schemas import IDENTITY
+from tests.admin.upgrade.old_databases import old_database
 from tests.edge.gateway.offline.test_on_kafka import readiness
 from tests.live.peers import Peer, eventually
 
@@ -68,3 +70,11 @@ async def test_nobody_is_accepted_until_the_identity_database_answers(start, tmp
     is_down = False
     await eventually(lambda: readiness(edge)["status"] == "degraded", "the database")
     await (await Peer.connect(address)).client.disconnect()
+
+
+async def test_an_identity_database_of_an_earlier_release_is_no_outage(start, tmp_path, monkeypatch):
+    with old_database(url := f"sqlite:///{tmp_path}/identity.db", IDENTITY, "0006"):
+        pass
+    monkeypatch.setattr("edge.gateway.access.retried_access._WAIT", None)  # retrying would hang the start
+    with pytest.raises(DatabaseVersionError, match="cluster upgrade --stores-only --database"):
+        await start(database=url)
