@@ -1,11 +1,10 @@
-"""Gives a new cluster its ordering rules and the newest format, before any message can be published."""
+"""Gives a new cluster its ordering rules and its version, before any message can be published."""
 
 from admin.errors import AdminError
 from admin.kafka_errors import admin_errors
 from admin.kafka_topics import AUTOMATIC, TopicAdministration
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.ordering import DEFAULT_RULES, SPARKPLUG, OrderingRules
-from sluicemq.contracts.record_format import newest_format
 from sluicemq.kafka_io.ordering import propose_rules, read_rules
 from sluicemq.kafka_io.settings_log import SettingsLog
 
@@ -17,7 +16,7 @@ def establish_rules(
     wanted: OrderingRules | None,
     replication_factor: int = AUTOMATIC,
 ) -> list[str]:
-    """Store the rules if the cluster is new; return the topics created for that. Call it before creating the others.
+    """Give a new cluster its rules and version, before its other topics exist. Returns the topics created for that.
 
     Safe to interrupt, repeat and run concurrently. A `wanted` of None accepts the rules of an existing cluster, and
     gives a new one the default.
@@ -33,7 +32,7 @@ def establish_rules(
     if shared.keys().isdisjoint(admin.names()):
         created = administration.create([states], replication_factor)
         propose_rules(admin.connection, names, wanted or DEFAULT_RULES)
-        SettingsLog(admin.connection, names).propose(newest_format("the cluster's creation"))
+        SettingsLog(admin.connection, names).write_version()
     if wanted is not None:
         exists = created or names.states in admin.names()
         require_rules(read_rules(admin.connection, names) if exists else OrderingRules(), wanted)

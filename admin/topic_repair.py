@@ -9,8 +9,9 @@ from admin.formatting import counted, duration
 from admin.kafka_errors import admin_errors
 from admin.kafka_topics import Difference
 from admin.topic_audit import REPLICATION, TopicAudit, is_marker_retention
-from sluicemq.contracts.kafka_topics import MIN_IN_SYNC, KafkaTopics
-from sluicemq.contracts.topic_overrides import RETENTION
+from sluicemq.contracts.kafka_topics import COMPRESSION, MIN_IN_SYNC, KafkaTopics
+from sluicemq.contracts.record_sizes import RECORD_LIMIT, SEGMENT_LIMIT, required_record_bytes
+from sluicemq.contracts.topic_overrides import RETENTION, SEGMENT_AGE
 from sluicemq.kafka_io.admin.topic_admin import Assignments, Broker, TopicAdmin
 
 _RETENTION = ("retention.ms", "delete.retention.ms", "min.compaction.lag.ms")
@@ -39,6 +40,20 @@ def obstacle(audit: TopicAudit, difference: Difference) -> str | None:
                 f" {topic.partition('.')[2]}:{setting}={difference.wanted}, or give {current} there to keep it."
             )
     return None
+
+
+def is_harmless(audit: TopicAudit, difference: Difference) -> bool:
+    """Whether a change needs no decision: it deletes no message, and replaces nothing that an operator has chosen."""
+    topic = difference.topic
+    setting = difference.setting
+    if is_marker_retention(topic, setting):
+        return True
+    if setting in (COMPRESSION, SEGMENT_AGE):
+        return setting not in audit.found[topic].config
+    if setting not in (RECORD_LIMIT, SEGMENT_LIMIT):
+        return False
+    size = audit.found[topic].config.get(setting)
+    return size is None or int(size) < required_record_bytes(topic, audit.packet_bytes)
 
 
 def retention_effects(names: KafkaTopics, changes: Iterable[Difference]) -> list[str]:

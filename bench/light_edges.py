@@ -20,6 +20,7 @@ from edge.gateway.link.remote import RemoteLink
 from edge.gateway.monitoring.remote_status import RemoteStatus
 from edge.gateway.settings.config import GatewayConfig
 from sluicemq.contracts import probe_record, subscription_record
+from sluicemq.contracts.cluster_version import VERSION
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.link.leases import Heartbeat, Join, LeaseExpired
 from sluicemq.contracts.link.port import Log, Result
@@ -90,7 +91,7 @@ class LightEdge:
     async def join(self) -> None:
         """Take a lease, subscribe, and begin to report."""
         link, config = self._link, self._config
-        link.send(Join(round(1_000 * config.lease)))
+        link.send(Join(round(1_000 * config.lease), VERSION))
         Periodic(_HEARTBEAT_SECONDS, lambda: link.send(Heartbeat())).start()
         await link.served.wait()
         RemoteStatus(self._node, link, round_trip(config.connection)).start()

@@ -15,6 +15,7 @@ from sluicemq.contracts.partitioner import partition_of
 from sluicemq.contracts.publish_record import PublishRecord, encode_headers
 from sluicemq.kafka_io.clients import new_producer
 from sluicemq.kafka_io.producing import produce_blocking
+from sluicemq.kafka_io.settings_log import SettingsLog
 
 _SETTINGS = {"spark.master": "local[*]", "spark.driver.memory": "2g", "spark.driver.host": "127.0.0.1"}
 _SECONDS_PER_ROUND = 600
@@ -28,6 +29,7 @@ def write_backlog(bootstrap: str, prefix: str, messages: Iterable[KeyedMessage])
     topics = KafkaTopics(prefix)
     with topic_administration(bootstrap) as administration:
         administration.create(topics.shared(publish_partitions=PARTITIONS))
+    SettingsLog(bootstrap, topics).write_version()
     producer = new_producer(bootstrap, {"linger.ms": 20, "queue.buffering.max.messages": 500_000})
     headers = encode_headers(PublishRecord("", b"", "backlog", "gw1", 1))
     for topic, payload, key in messages:

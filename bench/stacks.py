@@ -17,6 +17,7 @@ from bench.relay import KafkaRelay
 from bench.routes import NODE, create_node, mixed_filters, write_routes
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.kafka_io import KafkaConnection
+from sluicemq.kafka_io.settings_log import SettingsLog
 
 PARTITIONS = 4
 """Partitions of `tbmq.msg.all`, as in the embedded stack."""
@@ -77,6 +78,7 @@ def kafka_alone(folder: Path) -> Iterator[str]:
         supervisor.wait_for("kafka", kafka.STARTED, kafka.SECONDS_TO_START)
         with topic_administration(broker.bootstrap) as administration:
             administration.create(KafkaTopics().shared(publish_partitions=PARTITIONS))
+        SettingsLog(broker.bootstrap, KafkaTopics()).write_version()
         yield broker.bootstrap
 
 

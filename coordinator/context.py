@@ -13,17 +13,18 @@ from sluicemq.contracts.kafka_topics import parse_topic_properties
 from sluicemq.contracts.link.port import Log
 from sluicemq.contracts.ordering import TopicPartitioner
 from sluicemq.contracts.record_sizes import RECORD_LIMIT, packet_limit
+from sluicemq.contracts.sharing import sharing_in
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 from sluicemq.kafka_config.errors import PartitionsChangedError
 from sluicemq.kafka_config.timeouts import round_trip
 from sluicemq.kafka_io.appender import Appender
 from sluicemq.kafka_io.destinations import Destinations
-from sluicemq.kafka_io.format_watch import FormatWatch
 from sluicemq.kafka_io.recipient_lists import RecipientLists
 from sluicemq.kafka_io.settings_log import SettingsLog
 from sluicemq.kafka_io.shared_reader import STATE_SETTINGS, SharedReader
 from sluicemq.kafka_io.topic_cache import TopicCache, TopicMetadata
 from sluicemq.kafka_io.topics import topic_setting
+from sluicemq.kafka_io.version_check import require_version
 from sluicemq.telemetry.counters import Counters
 
 
@@ -38,7 +39,7 @@ class CoordinatorContext:
         *,
         has_edge: bool,
     ) -> None:
-        """Connect to Kafka; raises `KafkaNotReadyError`."""
+        """Connect to Kafka; raises `KafkaNotReadyError` or `OtherVersionError`."""
         self.config = config
         self.counters = Counters()
         self.node = config.node
@@ -49,10 +50,10 @@ class CoordinatorContext:
         self.partitions = partitions
         """Partition counts by Kafka topic."""
         self.settings_log = SettingsLog(self.kafka, self.topics).read()
+        require_version(self.settings_log)
         self.tenants = deepcopy(self.settings_log.tenants)
         self.tenants_offset = self.settings_log.next_offset
         """From which `TenantUpdates` keeps them current. The settings log's own copy changes in other threads."""
-        self.format = FormatWatch(self.kafka, self.topics, self.settings_log.settings)
         self.partitioner = TopicPartitioner(self.settings_log.rules, partitions[self.topics.publishes])
         limits = topic_setting(self.kafka, [self.topics.publishes], RECORD_LIMIT)
         self.max_packet_size = packet_limit(int(limits.get(self.topics.publishes, 0)))
@@ -76,7 +77,7 @@ class CoordinatorContext:
         if on_fatal is not None:
             self.topic_cache.on_listing = partial(_check_partitions, partitions, self._loop, on_fatal)
         self.destinations = Destinations(self.kafka, self.topic_cache)
-        self.lists = RecipientLists(partitions[self.topics.persisted], self.format.sharing)
+        self.lists = RecipientLists(partitions[self.topics.persisted], sharing_in(self.settings_log.settings))
         self.logs = Logs(self.topics, partitions[self.topics.subscriptions], self.appender, self.lists)
         self.services = Services()
 

@@ -94,7 +94,6 @@ class Coordinator:
 
         self._shutdown = AsyncExitStack()  # runs in reverse order
         self._shutdown.callback(self._clock.stop)
-        self._shutdown.callback(context.format.stop)
         self._shutdown.callback(context.topic_cache.stop)
         self._shutdown.callback(self._settings.stop)
         self._shutdown.callback(self.forwarding.close)
@@ -123,7 +122,6 @@ class Coordinator:
         await asyncio.to_thread(self._clock.create_topic)
         await asyncio.to_thread(self._clock.check)
         self._clock.start()
-        self.context.format.start()
         await asyncio.to_thread(self._settings.check_own, client_types or {})
         await asyncio.gather(asyncio.to_thread(self.context.topic_cache.start), self.subscriptions.load())
         await self._check_offsets(self.forwarding.used_offsets())

@@ -12,11 +12,11 @@ from sluicemq.contracts.consumer_groups import (
     shares_group,
 )
 from sluicemq.contracts.kafka_topics import UNCLEAN_ELECTION, KafkaTopics
+from sluicemq.kafka_config.errors import KafkaNotReadyError
 from sluicemq.kafka_io import Kafka, KafkaException
 from sluicemq.kafka_io.metadata import Metadata
 from sluicemq.kafka_io.preflight import check_access
 from sluicemq.kafka_io.record_limits import check_packet_limit
-from sluicemq.kafka_io.role_topics import create_coordinator_topics
 from sluicemq.kafka_io.topics import (
     check_cleanup_policies,
     create_topics,
@@ -24,6 +24,7 @@ from sluicemq.kafka_io.topics import (
     topic_setting,
     topics_command,
 )
+from sluicemq.kafka_io.version_check import check_version
 
 log = logging.getLogger(__name__)
 
@@ -41,10 +42,11 @@ def essential_topics(topics: KafkaTopics, node: str) -> list[str]:
 
 
 def prepare_kafka(config: CoordinatorConfig) -> dict[str, int]:
-    """Check access and compaction, and create missing topics. Returns the partition counts by topic.
+    """Check access, version and compaction, and create the node's topics. Returns the partition counts by topic.
 
     Raises:
         KafkaAccessError: The login failed, or an ACL is missing.
+        OtherVersionError: The cluster has another version.
         KafkaNotReadyError: Kafka is unreachable, or a topic is missing or has the wrong cleanup policy.
     """
     kafka = config.connection
@@ -60,13 +62,20 @@ def prepare_kafka(config: CoordinatorConfig) -> dict[str, int]:
             f"{topic}-" for topic in (topics.sessions, topics.shares, topics.delayed, topics.inbox)
         ],
     )
+    check_version(kafka, topics)
     create_topics(kafka, topics.of_node(node))
-    create_coordinator_topics(kafka, topics)
     check_cleanup_policies(kafka, topics)
     check_packet_limit(kafka, topics, config.max_packet_size)
     _warn_of_risks(kafka, topics, essential)
     history = [topics.historical] if config.historical_interval else []
-    return partition_counts(kafka, [*essential, topics.traces, topics.states, *history])
+    counts = partition_counts(kafka, [*essential, topics.traces, topics.states, *history])
+    for topic, like in ((topics.inbox, topics.edges), (topics.attachments, topics.persisted)):
+        if counts[topic] != counts[like]:
+            raise KafkaNotReadyError(
+                f"{topic} has {counts[topic]} partitions, but needs {counts[like]} like {like}:"
+                f" recreate it with {counts[like]}"
+            )
+    return counts
 
 
 def _warn_of_risks(kafka: Kafka, topics: KafkaTopics, essential: list[str]) -> None:

@@ -53,7 +53,7 @@ from sluicemq.formats.topics import Shape
 from sluicemq.kafka_config.errors import KafkaIOError
 from sluicemq.kafka_io import Kafka
 from sluicemq.kafka_io.arguments import add_kafka_options, parsed_kafka
-from sluicemq.kafka_io.format_watch import FormatWatch
+from sluicemq.kafka_io.version_check import check_version
 from sluicemq.router_steps.drops import Keep, reported_to, uncounted
 from sluicemq.router_steps.routed import ReroutedRange
 from sluicemq.routes.connection_options import connection_options
@@ -103,7 +103,6 @@ class Settings:
     """The parsed command line."""
 
     kafka: Kafka
-    checkpoint: str | None
     trigger: str
     batch_seconds: int
     topics: KafkaTopics
@@ -136,11 +135,6 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
     """Read the command line."""
     parser = argparse.ArgumentParser(prog="routing.job", description="Route MQTT messages to gateways.")
     add_kafka_options(parser)
-    parser.add_argument(
-        "--checkpoint",
-        metavar="DIR",
-        help="a checkpoint to migrate (docs/upgrading.md); read only if Kafka has no position yet",
-    )
     parser.add_argument(
         "--router-id",
         metavar="NAME",
@@ -198,7 +192,6 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
         parser.error(str(error))
     return Settings(
         kafka=parsed_kafka(parser, given),
-        checkpoint=given.checkpoint,
         trigger=given.trigger,
         batch_seconds=given.batch_seconds,
         topics=topics,
@@ -279,9 +272,7 @@ def prepare_query(
         missing=missing,
         keep=keep,
     )
-    checkpoint = plan.checkpoint or Path(
-        settings.checkpoint or SparkFiles.getRootDirectory(), str(generation.number)
-    )
+    checkpoint = plan.checkpoint or Path(SparkFiles.getRootDirectory(), str(generation.number))
     # A URI, because the cluster's default file system may not be the local one.
     writer = write_records(records, settings.kafka, checkpoint.absolute().as_uri(), plan.block_seconds)
     writer = writer.option("kafka.client.id", plan.producer_id)
@@ -333,7 +324,7 @@ def _read_routes(
         .option("snapshot_dir", str(settings.snapshot_dir))
         .option("shapes", join_shapes(plan.shapes))
         .option("skipped", " ".join(skipped))
-        .option("lists", plan.sharing.text if plan.sharing else "")
+        .option("lists", plan.sharing.text)
         .load()
     )
 
@@ -345,9 +336,7 @@ def _keep(plan: QueryPlan, settings: Settings, drop_log: ReportLog) -> Keep:
     return reported_to(topic) if can_drop and (topic := drop_log.prepare()) else uncounted
 
 
-def _supervisor(
-    spark: SparkSession, jvm: Jvm, settings: Settings, hooks: HooksFile | None, format: FormatWatch
-) -> Supervisor:
+def _supervisor(spark: SparkSession, jvm: Jvm, settings: Settings, hooks: HooksFile | None) -> Supervisor:
     def is_alive() -> bool:
         if not jvm.is_alive():
             supervisor.stop()  # an idle standby would not notice
@@ -366,7 +355,6 @@ def _supervisor(
         kafka=settings.kafka,
         topics=settings.topics,
         snapshot_dir=settings.snapshot_dir,
-        checkpoint=settings.checkpoint,
         rollover_seconds=settings.rollover_seconds,
         scratch=Path(SparkFiles.getRootDirectory()),  # in spark.local.dir; Spark removes it
         election=election,
@@ -375,7 +363,7 @@ def _supervisor(
         keep_warm=lambda plan: rehearse(spark, settings, plan),
         hooks=hooks,
         drop_log=drop_log,
-        sharing=format.sharing,
+        check_version=lambda: check_version(settings.kafka, settings.topics),
         stats=RouterStats(heap_mib=jvm.heap_mib(), most_routes=routes_in_broadcast(jvm.broadcast_bytes())),
         check_spark=Requirements(jvm, source.topic, source.partitions, settings.real_time_queries).check,
     )
@@ -402,8 +390,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
     except KafkaIOError as error:
         _write_line(sys.stderr, f"The router has not started: {error}")
         return 1
-    format = FormatWatch(settings.kafka, settings.topics)
-    format.start()  # it has the answer before Spark has started
     spark = SparkSession.builder.appName("sluicemq-router").config(map=_SPARK_SETTINGS).getOrCreate()
     # Each `select` looks this class up by its short name, which otherwise searches all jars a dozen times.
     java_import(spark._jvm, "org.apache.spark.api.python.PythonUtils")
@@ -417,7 +403,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     if hooks is not None:
         hooks.trials = HookTrials(spark, settings.kafka, settings.topics, lambda: hooks.configuration)
     jvm = Jvm(spark)
-    supervisor = _supervisor(spark, jvm, settings, hooks, format)
+    supervisor = _supervisor(spark, jvm, settings, hooks)
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: supervisor.stop())
     try:
@@ -450,7 +436,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
         )
         return 1
     finally:
-        format.stop()
         with contextlib.suppress(*JVM_ERRORS):
             spark.stop()
     return 0

@@ -99,16 +99,19 @@ def persisted_sink(settings: Settings) -> Sink:
     """Define the session sink."""
 
     def supervised(spark: SparkSession, started: Callable[[], None]) -> Supervisor:
+        agreement = StoreAgreement(settings.store, settings.kafka, settings.topics)
         return Supervisor(
             start=partial(start_query, spark, settings),
             start_last=partial(start_query, spark, replace(settings, trigger=AVAILABLE_NOW)),
             started=started,
             kafka=settings.kafka,
             topic=settings.topics.persisted,
-            open=lambda: PersistedDestination(settings.store, settings.kafka, settings.topics),
+            open=lambda: PersistedDestination(
+                settings.store, settings.kafka, settings.topics, lambda: agreement.sharing
+            ),
             scratch=spark.conf.get("spark.local.dir", None),
             tidy_seconds=settings.store.limits.tidy_seconds,
-            verify=StoreAgreement(settings.store, settings.kafka, settings.topics).verify,
+            verify=agreement.verify,
         )
 
     source = Source(settings.kafka, settings.topics, settings.topics.persisted, settings.trigger)

@@ -8,6 +8,7 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import TextIO
 
@@ -25,7 +26,7 @@ from sinks.supervision import Supervisor
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.kafka_config.errors import KafkaIOError
 from sluicemq.kafka_io import Kafka
-from sluicemq.kafka_io.preflight import check_access
+from sluicemq.kafka_io.version_check import check_cluster, check_version
 from sluicemq.stores import StoreUrlError
 from sluicemq.telemetry.background import exiting_on_failure
 from sluicemq.telemetry.health import CachedCheck, Failure
@@ -168,10 +169,10 @@ def run_sinks(
 
 def _check_access(sources: Sequence[Source]) -> None:
     """An unreachable Kafka is no error here: the supervisors wait for it."""
-    for kafka in {source.kafka for source in sources}:
-        own = [source for source in sources if source.kafka == kafka]
-        states = {source.topics.states for source in own if source.is_continuous}
-        check_access(kafka, read={source.topic for source in own}, write=states)
+    for kafka, topics in {(source.kafka, source.topics) for source in sources}:
+        own = [source for source in sources if (source.kafka, source.topics) == (kafka, topics)]
+        states = [topics.states] if any(source.is_continuous for source in own) else []
+        check_cluster(kafka, topics, read={source.topic for source in own}, write=states)
 
 
 def explain_failure(error: Exception) -> str | None:
@@ -268,6 +269,8 @@ class _Running:
 
     def supervise(self, spark: SparkSession) -> Watched:
         self.supervisor = self.sink.supervised(spark, self._started)
+        if source := self.sink.source:
+            self.supervisor.check_version = partial(check_version, source.kafka, source.topics)
         watched = Watched(self.sink.name, self.supervisor, self.sink.interval_ms)
         if self._reporter:
             self._reporter.watch(watched)

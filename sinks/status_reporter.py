@@ -10,7 +10,6 @@ from functools import lru_cache
 
 from sinks.observed import Watched
 from sluicemq.contracts import state_record
-from sluicemq.contracts.record_format import NEWEST_FORMAT
 from sluicemq.contracts.state_record import POSITION_CHECK, FailingCheck, SinkState
 from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.kafka_config.timeouts import round_trip
@@ -45,7 +44,6 @@ class StatusReporter:
             epoch_ms(),
             "starting",
             installed_version(),
-            record_format=NEWEST_FORMAT,
             queue_limit=queue_limit,
         )
         self._sink: Watched | None = None

@@ -5,6 +5,7 @@ import logging
 from sinks.errors import LogUnavailableError, SinkFailedError
 from sinks.persisted.store import StoreSettings
 from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.sharing import Sharing, sharing_in
 from sluicemq.contracts.state_record import SESSION_SINK
 from sluicemq.kafka_config.errors import KafkaAccessError, KafkaNotReadyError, SettingsConflictError
 from sluicemq.kafka_io import Kafka, KafkaException
@@ -24,6 +25,8 @@ class StoreAgreement:
         self._kafka = kafka
         self._topics = topics
         self._store: IdentifiedStore | None = None
+        self.sharing = Sharing()
+        """The cluster's, once `verify` has returned."""
         self._is_checked = False
         self._store_id: str | None = None
 
@@ -41,7 +44,7 @@ class StoreAgreement:
             self._store_id = self._join(store)
         except SettingsConflictError as error:
             raise SinkFailedError(str(error)) from None
-        except KafkaAccessError as error:  # earlier releases needed only Write
+        except KafkaAccessError as error:
             _log.warning("The sink cannot tell whether it has the cluster's store. %s", error)
             self._store_id = store.identify(self._store_id) if self._store_id else store.read_id()
         except (KafkaNotReadyError, KafkaException) as error:
@@ -54,4 +57,6 @@ class StoreAgreement:
             raise KafkaAccessError(
                 f"{self._topics.states} is missing or hidden: create it, and grant Read on it"
             )
-        return Agreement(SettingsLog(self._kafka, self._topics).read()).join_as_sink(SESSION_SINK, store)
+        log = SettingsLog(self._kafka, self._topics).read()
+        self.sharing = sharing_in(log.settings)
+        return Agreement(log).join_as_sink(SESSION_SINK, store)

@@ -37,6 +37,7 @@ from sinks.log import check_ends, log_ends, overtaken
 from sinks.log_time import confirmed_time
 from sinks.progress import Progress
 from sinks.retries import retry_until_available
+from sluicemq.kafka_config.errors import KafkaNotReadyError
 from sluicemq.kafka_config.timeouts import Backoff
 from sluicemq.kafka_io import Kafka, KafkaException
 from sluicemq.kafka_io.gaps import report_gap
@@ -95,6 +96,8 @@ class Supervisor:
     """Whether to tidy before each query, for a run that may end before `tidy_seconds` have passed."""
     start_last: Callable[[Writer, str], StreamingQuery] | None = None
     """As `start`, for a query that ends when it has caught up."""
+    check_version: Callable[[], object] = lambda: None
+    """As `sluicemq.kafka_io.version_check.check_version`. It is called once Kafka answers, before the first query."""
     _is_finishing: bool = False
     _counted_until: dict[int, int] = field(default_factory=dict)
     _positions: Mapping[int, int | None] = field(default_factory=dict)
@@ -132,6 +135,7 @@ class Supervisor:
             StoreAheadError: The store is ahead of Kafka.
             SinkFailedError: The query failed repeatedly, or the destination is not writable.
             StoreUrlError: The URL is invalid or unsupported.
+            KafkaIOError: The cluster has another version, or denies reading it.
         """
         try:
             destination = retry_until_available(self.open, self._stopping, self.progress.fail)
@@ -169,7 +173,7 @@ class Supervisor:
                     self.progress.fail(f"it keeps restarting without progress: {error}")
                     self._stopping.wait(outage.pause())
                 records_when_lost = self.progress.total.records
-            except LogUnavailableError as error:
+            except (LogUnavailableError, KafkaNotReadyError) as error:
                 _log.error("Waiting for Kafka: %s", error)
                 self.progress.fail(str(error))
                 self._stopping.wait(outage.pause())
@@ -184,6 +188,8 @@ class Supervisor:
     def _run_query(self, destination: Destination, start: Callable[[Writer, str], StreamingQuery]) -> None:
         """Run one query until it ends or is stopped."""
         partitions = log_ends(self.kafka, self.topic)
+        if not self._announced:
+            self.check_version()
         positions = retry_until_available(
             lambda: destination.positions(partitions), self._stopping, self.progress.fail
         )

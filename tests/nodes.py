@@ -17,6 +17,7 @@ from coordinator.coordinator import Coordinator
 from edge.gateway.remote_edge import create_edge
 from edge.gateway.settings.config import GatewayConfig
 from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io.settings_log import SettingsLog
 from sluicemq.kafka_io.topics import create_topics
 from tests.new_topics import await_leaders
 
@@ -53,6 +54,7 @@ def new_cluster(
     created = topics.shared(3, PARTITIONS, *[partitions] * 4)
     create_topics(bootstrap, created, replication=1)
     await_leaders(bootstrap, created)
+    SettingsLog(bootstrap, topics).write_version()
     return Cluster(bootstrap, topics)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from contextlib import ExitStack
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -13,7 +14,7 @@ from admin.cli.identity_database import DatabaseUrl, audit_days, open_or_create,
 from admin.cli.kafka_options import (
     KafkaConfig,
     TopicPrefix,
-    checked_connection,
+    cluster_connection,
     topic_names,
     topic_overrides,
 )
@@ -25,6 +26,7 @@ from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.kafka_config.connection import CONFIG_VARIABLE
 from sluicemq.kafka_io import KafkaConnection
+from sluicemq.kafka_io.version_check import exiting_on_other_version
 from sluicemq.stores.errors import StoreUrlError
 from sluicemq.telemetry.addresses import http_url
 from sluicemq.telemetry.health import CachedCheck
@@ -113,14 +115,16 @@ def administration(
     if kafka or kafka_config or configured_text(CONFIG_VARIABLE):
         followed = [names.sessions, names.subscriptions, names.retained, names.delayed]
         followed += [names.states, names.command_answers]
-        connection = checked_connection(
-            kafka, kafka_config, read=followed, write=[names.session_requests, names.delayed]
+        connection = cluster_connection(
+            kafka, kafka_config, names, read=followed, write=[names.session_requests, names.delayed]
         )
     with plain_errors():
         opened = open_or_create(database)
     clients = cluster = clock = None
+    comparing = ExitStack()
     try:
         if connection is not None:
+            comparing.enter_context(exiting_on_other_version("administration", connection, names))
             clock = ClockWatch(connection, names)
             clock.start()
             clients = _open_clients(connection, topic_prefix, store)
@@ -155,6 +159,7 @@ def administration(
             f"Cannot listen on {error.filename} ({error.strerror}): give another address."
         ) from error
     finally:
+        comparing.close()
         if clock is not None:
             clock.stop()
         for part in (clients, cluster):

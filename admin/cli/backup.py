@@ -19,7 +19,7 @@ from admin.cli.kafka_options import (
     KafkaConfig,
     KafkaServers,
     TopicPrefix,
-    checked_connection,
+    cluster_connection,
     topic_names,
 )
 from admin.errors import AdminError, UsageError
@@ -60,7 +60,7 @@ def backup(
     """
     _require_existing(store, database)
     topics = topic_names(topic_prefix)
-    connection = checked_connection(kafka, kafka_config)
+    connection = cluster_connection(kafka, kafka_config, topics)
     with _opened(store, topics.prefix, database) as (sessions, identity):
         manifest = saving.save(directory, connection, topics, sessions, identity, router_timeout, notify)
     exactness = "exact" if manifest.is_exact else "not exact: see docs/backup.md"
@@ -99,7 +99,7 @@ def restore(
         out.print(f"Restored {_summary(_restore_database(directory, database))}.")
         return
     topics = topic_names(topic_prefix)
-    connection = checked_connection(kafka, kafka_config)
+    connection = cluster_connection(kafka, kafka_config, topics)
     with _opened(store, topics.prefix, database) as (sessions, identity):
         replication = replication_factor or AUTOMATIC
         manifest = restoring.restore(

@@ -1,4 +1,4 @@
-"""`sluicemq cluster`: the settings on which all nodes must agree."""
+"""`sluicemq cluster`: the version and the settings on which all nodes must agree."""
 
 import json
 import sys
@@ -9,11 +9,18 @@ import typer
 from rich.table import Column, Table
 
 from admin.cli.console import notify, out
-from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
+from admin.cli.kafka_options import (
+    KafkaConfig,
+    KafkaServers,
+    TopicPrefix,
+    checked_connection,
+    cluster_connection,
+    topic_names,
+)
+from admin.cli.upgrade import upgrade
 from admin.clients import outcomes
 from admin.cluster.differences import listed, running_values
-from admin.cluster.formats import old_components
-from admin.cluster.states import ALIVE, StateView
+from admin.cluster.states import StateView
 from admin.errors import AdminError, UsageError
 from admin.formatting import counted
 from admin.kafka_errors import admin_errors
@@ -21,8 +28,6 @@ from sluicemq.configuration.catalog import SETTINGS
 from sluicemq.configuration.cluster_settings import COMPARED, parse_client_type
 from sluicemq.configuration.model import Source, upper_case_environment
 from sluicemq.contracts.cluster_settings import BINDING, MAY_DIFFER, SAME, STORE, RecordedSetting
-from sluicemq.contracts.record_format import NEWEST_FORMAT, format_in, newest_format, sharing_in
-from sluicemq.contracts.state_record import SESSION_SINK, sink_key
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.kafka_config.errors import KafkaIOError
 from sluicemq.kafka_io.agreement import Agreement
@@ -31,7 +36,11 @@ from sluicemq.kafka_io.settings_log import SettingsLog
 from sluicemq.stores import StoreError, open_store
 from sluicemq.stores.store_id import IdentifiedStore
 
-app = typer.Typer(help="Show and change the settings on which all nodes must agree.", no_args_is_help=True)
+app = typer.Typer(
+    help="Upgrade a cluster, and show and change the settings on which all nodes must agree.",
+    no_args_is_help=True,
+)
+app.command()(upgrade)
 
 _AUTHOR = "`sluicemq cluster set`"
 
@@ -89,7 +98,7 @@ def set_setting(
     """
     topics = topic_names(topic_prefix)
     wanted = _wanted(_variable(name), value, topics.prefix)
-    connection = checked_connection(kafka, kafka_config, read=[topics.states], write=[topics.states])
+    connection = cluster_connection(kafka, kafka_config, topics, read=[topics.states], write=[topics.states])
     with admin_errors():
         log = SettingsLog(connection, topics).read()
         earlier = log.settings.get(wanted.name)
@@ -108,41 +117,6 @@ def set_setting(
     out.print(f"{wanted.name} is now {wanted}; it was {earlier or 'not recorded'}.")
     if needs_restart:
         notify("Restart the components that have another value; `sluicemq status` lists them.")
-
-
-@app.command()
-def upgrade(
-    kafka: KafkaServers = None, kafka_config: KafkaConfig = None, topic_prefix: TopicPrefix = DEFAULT_PREFIX
-) -> None:
-    """Finish an upgrade: from now on, write the newest format, which needs fewer records.
-
-    Older releases would miss messages or wills in it, so this is refused while one of their gateways, coordinators,
-    routers or session sinks runs. No restart is needed. It cannot be undone, except by a backup and a restore.
-    """
-    topics = topic_names(topic_prefix)
-    connection = checked_connection(kafka, kafka_config, read=[topics.states], write=[topics.states])
-    with admin_errors():
-        log = SettingsLog(connection, topics).read()
-        if format_in(log.settings) == NEWEST_FORMAT:
-            out.print(f"The cluster already writes format {NEWEST_FORMAT}.")
-            return
-        old = old_components(StateView.of(log.reports()))
-        for sink in log.reports_under(sink_key(SESSION_SINK)):  # all session sinks share that key
-            old |= {
-                name: state for name, state in old_components(StateView.of([sink])).items() if state == ALIVE
-            }
-    if old:
-        names = ", ".join(name if state == ALIVE else f"{name} (unresponsive)" for name, state in old.items())
-        raise AdminError(
-            f"Nothing was changed, because an older release would lose messages: upgrade or stop {names}."
-            " `sluicemq status` tells how to remove a component that no longer exists."
-        )
-    with outcomes.recorded(f"Upgraded the cluster to format {NEWEST_FORMAT}"), admin_errors():
-        for setting in newest_format("`sluicemq cluster upgrade`", sharing_in(log.settings)):
-            Agreement(log).change(setting)
-    out.print(
-        f"The cluster writes format {NEWEST_FORMAT} within a minute. Do not start an older release on it."
-    )
 
 
 def _loss(log: SettingsLog, wanted: RecordedSetting) -> str | None:

@@ -12,7 +12,7 @@ import typer
 
 from admin.cli.cells import plain, point_in_time
 from admin.cli.console import notify
-from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
+from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, cluster_connection, topic_names
 from admin.cli.listing import AsJson, Limit, Listing, Search
 from admin.cli.times import parse_time
 from admin.clients.errors import ClusterError
@@ -115,7 +115,8 @@ def resend(
 
 @contextmanager
 def _opened(name: str, kafka: str | None, config: Path | None, prefix: str) -> Iterator[DeadLetters]:
+    topics = topic_names(prefix)
     try:
-        yield DeadLetters(checked_connection(kafka, config), topic_names(prefix), name)
+        yield DeadLetters(cluster_connection(kafka, config, topics), topics, name)
     except ClusterError as error:
         raise AdminError(f"{error}.") from error

@@ -10,7 +10,7 @@ import typer
 
 from admin.cli.cells import plain
 from admin.cli.console import out
-from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
+from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, cluster_connection, topic_names
 from admin.clients.errors import ClusterError
 from admin.clients.queued import QueuedMessages
 from admin.clients.view import follow_sessions, loaded
@@ -63,7 +63,7 @@ def explain(
     except (TopicError, StoreUrlError) as error:
         raise UsageError(f"{error}.") from error
     read = [topics.sessions, topics.subscriptions, topics.states, topics.command_answers]
-    connection = checked_connection(kafka, kafka_config, read=read)
+    connection = cluster_connection(kafka, kafka_config, topics, read=read)
     opener = None if store is None else partial(open_store, store, prefix=topics.prefix)
     try:
         with (

@@ -22,6 +22,7 @@ from sluicemq.configuration.integrations.file import Integrations, read_integrat
 from sluicemq.configuration.startup import configured_text
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.kafka_config.connection import CONFIG_VARIABLE
+from sluicemq.kafka_io.version_check import exiting_on_other_version
 from sluicemq.telemetry.addresses import Address, address_text
 from sluicemq.telemetry.logs import configure_logs
 
@@ -78,6 +79,7 @@ def integrate(
     with ExitStack() as exits:
         is_job_started = None
         if connection:
+            exits.enter_context(exiting_on_other_version("worker", connection, topics))
             exits.enter_context(reporting(integrations, connection, topics, worker))
         else:
             notify(

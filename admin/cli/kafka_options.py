@@ -20,6 +20,7 @@ from sluicemq.kafka_config.errors import NoServersError
 from sluicemq.kafka_io import KafkaConnection
 from sluicemq.kafka_io.preflight import check_access
 from sluicemq.kafka_io.topics import configured_overrides
+from sluicemq.kafka_io.version_check import check_cluster
 
 KafkaServers = Annotated[
     str | None,
@@ -115,6 +116,21 @@ def checked_connection(
     connection = load_connection(servers, config)
     with admin_errors():
         check_access(connection, read=read, write=write)
+    return connection
+
+
+def cluster_connection(
+    servers: str | None,
+    config: Path | None,
+    topics: KafkaTopics,
+    *,
+    read: Sequence[str] = (),
+    write: Sequence[str] = (),
+) -> KafkaConnection:
+    """As `checked_connection`, for a command that reads or writes a cluster's records: it also compares the version."""
+    connection = load_connection(servers, config)
+    with admin_errors():
+        check_cluster(connection, topics, read=read, write=write)
     return connection
 
 

@@ -3,19 +3,19 @@
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from admin.cli.console import notify
-from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
+from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, cluster_connection, topic_names
 from admin.clients.errors import ClusterError
 from admin.cluster.cluster import ClusterSettings, ObservedCluster, open_cluster
 from admin.cluster.states import ALIVE
 from admin.errors import AdminError
 from admin.formatting import counted
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.kafka_io import KafkaConnection
 
 app = typer.Typer(help="Drain and remove nodes. `sluicemq status` lists them.", no_args_is_help=True)
 
@@ -40,7 +40,7 @@ def drain(
 
     The drain lasts until it is cancelled or the node restarts.
     """
-    with _cluster(checked_connection(kafka, kafka_config), topic_prefix) as cluster:
+    with _cluster(kafka, kafka_config, topic_prefix) as cluster:
         cluster.drain(node, None if cancel else rate)
         _follow(cluster, node, 0.0 if cancel else rate, until_empty=wait and not cancel)
 
@@ -53,15 +53,16 @@ def remove(
     topic_prefix: TopicPrefix = DEFAULT_PREFIX,
 ) -> None:
     """Delete a stopped node's Kafka topics, unless they hold acknowledged messages that are not forwarded."""
-    with _cluster(checked_connection(kafka, kafka_config), topic_prefix) as cluster:
+    with _cluster(kafka, kafka_config, topic_prefix) as cluster:
         deleted = cluster.remove_node(node)
     notify(*(f"Deleted {name}" for name in deleted), f"Removed {node}")
 
 
 @contextmanager
-def _cluster(kafka: KafkaConnection, prefix: str) -> Iterator[ObservedCluster]:
+def _cluster(kafka: str | None, config: Path | None, prefix: str) -> Iterator[ObservedCluster]:
+    connection = cluster_connection(kafka, config, topic_names(prefix))
     try:
-        with open_cluster(ClusterSettings(kafka, topic_names(prefix).prefix)) as cluster:
+        with open_cluster(ClusterSettings(connection, prefix)) as cluster:
             yield cluster
     except ClusterError as error:
         raise AdminError(f"{error}.") from error

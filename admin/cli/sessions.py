@@ -5,7 +5,7 @@ from typing import Annotated
 import typer
 
 from admin.cli.console import notify
-from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
+from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, cluster_connection, topic_names
 from admin.clients.commands import ROUND_TRIPS, TIMEOUT_SECONDS, Commands
 from admin.clients.errors import ClusterError, RejectedError
 from admin.clients.handover import Handover, hand_over
@@ -52,7 +52,7 @@ def hand_sessions_over(
         raise UsageError(f"{error}.") from error
     topics = topic_names(topic_prefix)
     read = [topics.sessions, topics.subscriptions]
-    connection = checked_connection(kafka, kafka_config, read=read, write=[topics.session_requests])
+    connection = cluster_connection(kafka, kafka_config, topics, read=read, write=[topics.session_requests])
     commands = Commands(connection, topics, Writer(connection))
     try:
         with loaded(*follow_sessions(connection, topics)) as view:

@@ -146,9 +146,7 @@ def _state(component: Node | RouterDetails | RouterInstance | SinkSummary | Inte
 def _versions(nodes: Sequence[Node], routers: Sequence[RouterInstance]) -> dict[str, list[str]]:
     """The running nodes and routers by their version."""
     running = [(node.version, node.node) for node in nodes if node.state in _STYLES]
-    running += [
-        (router.version, router.router_id or "router") for router in routers if router.state in _STYLES
-    ]
+    running += [(router.version, router.router_id) for router in routers if router.state in _STYLES]
     found: dict[str, list[str]] = {}
     for version, name in sorted(running):
         if version:

@@ -14,7 +14,7 @@ from rich.text import Text
 from admin.cli.cells import plain
 from admin.cli.console import notify
 from admin.cli.identity_database import plain_errors
-from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
+from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, cluster_connection, topic_names
 from admin.cli.listing import AsJson, Limit, Listing, Search
 from admin.cli.status_page import dropped_of_one
 from admin.clients.errors import ClusterError
@@ -59,7 +59,8 @@ def list_tenants(
     listing = Listing(
         _COLUMNS, _cells, asdict, "No tenant has connected: see `sluicemq credentials add --help`."
     )
-    connection = checked_connection(kafka, kafka_config, read=[topic_names(topic_prefix).states])
+    topics = topic_names(topic_prefix)
+    connection = cluster_connection(kafka, kafka_config, topics, read=[topics.states])
     with observed(connection, topic_prefix) as (view, states):
         listing.print(tenants_of(view, states), search, limit, as_json=as_json)
 
@@ -89,7 +90,7 @@ def change_limits(
         raise UsageError("Give --sessions, --retained, --retained-bytes or --publish-rate.")
     name = tenant_named(mount_point)
     topics = topic_names(topic_prefix)
-    connection = checked_connection(kafka, kafka_config, read=[topics.states], write=[topics.states])
+    connection = cluster_connection(kafka, kafka_config, topics, read=[topics.states], write=[topics.states])
     with admin_errors():
         log = SettingsLog(connection, topics).read()
     with plain_errors():
@@ -108,7 +109,7 @@ def remove(
     """Forget a tenant that has no sessions or retained messages left, and its limits. Its credentials stay."""
     name = tenant_named(mount_point)
     topics = topic_names(topic_prefix)
-    connection = checked_connection(kafka, kafka_config, read=[topics.states], write=[topics.states])
+    connection = cluster_connection(kafka, kafka_config, topics, read=[topics.states], write=[topics.states])
     with observed(connection, topic_prefix) as (view, states):
         tenant = next((tenant for tenant in tenants_of(view, states) if tenant.mount_point == name), None)
     if tenant is None:

@@ -7,7 +7,7 @@ import typer
 from admin import growing
 from admin.backup.logs import opened_logs
 from admin.cli.console import notify
-from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
+from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, cluster_connection, topic_names
 from admin.stack.router import slots_for
 from sluicemq.contracts.routed_record import RULE_STRIDE
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
@@ -38,7 +38,7 @@ def grow(
     accepting publishes. Exit status 1 if a step is missing; nothing is changed then. It is safe to run it again.
     """
     names = topic_names(topic_prefix)
-    with opened_logs(checked_connection(kafka, kafka_config), names) as logs:
+    with opened_logs(cluster_connection(kafka, kafka_config, names), names) as logs:
         has_grown = growing.grow(logs, partitions, notify, timeout, allows_reordering=allow_reordering)
     if has_grown:
         record_change(f"Gave {names.publishes} {partitions} partitions", topics=[names.publishes])

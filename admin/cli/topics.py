@@ -1,6 +1,7 @@
 """`sluicemq topics`: create, check, repair, grow and describe the Kafka topics."""
 
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import Annotated, Literal
 
 import typer
@@ -42,7 +43,9 @@ from sluicemq.contracts.sizing import client_partitions
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX, LARGEST_PACKET_BYTES, MAX_PACKET_BYTES
 from sluicemq.identity.changes import record_change
+from sluicemq.kafka_config.errors import KafkaAccessError, KafkaNotReadyError, OtherVersionError
 from sluicemq.kafka_io.ordering import read_rules
+from sluicemq.kafka_io.version_check import check_version
 
 app = typer.Typer(
     help="Create, check, repair, grow and describe the Kafka topics of a cluster.", no_args_is_help=True
@@ -151,7 +154,7 @@ def create(
             if created:
                 record_change(f"Created {counted(len(created), 'Kafka topic')}", topics=created)
         notify(*([f"Created {name}" for name in created] or ["All topics already exist."]))
-        notify(_rules_line(administration, names))
+        notify(_rules_line(administration, names), *_version_warnings(administration, names))
         differences = _audit(administration, names, replication_factor, max_packet_size).differences(topics)
     if differences:
         _print(differences)
@@ -296,6 +299,14 @@ def _shared_topics(
         shares,
         delayed_partitions=current(names.delayed, publishes),
     )
+
+
+def _version_warnings(administration: TopicAdministration, names: KafkaTopics) -> Iterator[str]:
+    try:
+        with suppress(KafkaAccessError, KafkaNotReadyError):  # `_rules_line` has said so
+            check_version(administration.admin.connection, names)
+    except OtherVersionError as error:
+        yield f"Warning: {error}."
 
 
 def _rules_line(

@@ -16,7 +16,7 @@ from admin.cli.kafka_options import (
     KafkaConfig,
     KafkaServers,
     TopicPrefix,
-    checked_connection,
+    cluster_connection,
 )
 from admin.errors import UsageError
 from admin.traced_messages import TracedMessage, TracedMessages, describe_step, is_failure, step_time_ms
@@ -102,7 +102,9 @@ def trace(
             validate_filter(topic)
     except (ContractError, TopicError) as error:
         raise UsageError(f"{error}.") from error
-    connection = checked_connection(kafka, kafka_config, read=[topics.trace_steps], write=[topics.traces])
+    connection = cluster_connection(
+        kafka, kafka_config, topics, read=[topics.trace_steps], write=[topics.traces]
+    )
     traced = Trace(connection, topics, client or None, topic or None)
     what = " or ".join(
         part for part in (client and f"client {client!r}", topic and f"topics {topic!r}") if part

@@ -65,6 +65,5 @@ LABELS = {
 
 
 def labelled(counters: Mapping[str, int]) -> list[tuple[str, str]]:
-    """Labels and values. Counters of a newer release come last, under their own names."""
-    names = [name for name in LABELS if name in counters] + sorted(counters.keys() - LABELS.keys())
-    return [(LABELS.get(name, name), f"{counters[name]:,}") for name in names]
+    """Labels and values."""
+    return [(label, f"{counters[name]:,}") for name, label in LABELS.items() if name in counters]

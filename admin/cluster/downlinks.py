@@ -64,10 +64,10 @@ def paused_if_allowed(kafka: Kafka, topics: KafkaTopics, target: str) -> Iterato
 
 
 def _await_router(view: StateView, target: str) -> bool:
-    """Wait until no router writes there; False if one is stuck or of an earlier release."""
+    """Wait until no router writes there; False if one is stuck."""
     deadline = time.monotonic() + WAIT_SECONDS
-    while (router := view.active_router()) and target not in (router[0].paused_downlinks or ()):
-        if router[0].paused_downlinks is None or time.monotonic() >= deadline:
+    while (router := view.active_router()) and target not in router[0].paused_downlinks:
+        if time.monotonic() >= deadline:
             return False
         time.sleep(_POLL_SECONDS)
     return True

@@ -110,8 +110,7 @@ def _reported(view: StateView) -> Iterator[tuple[str, str, str, int]]:
         yield from (("node", node.node, name, node.counters.get(name, 0)) for name in DROPPED)
     for router, _ in view.routers():
         yield from (
-            ("router", router.router_id or "router", *reason_and_count)
-            for reason_and_count in router.dropped.items()
+            ("router", router.router_id, *reason_and_count) for reason_and_count in router.dropped.items()
         )
     for sink, _ in view.sinks():
         yield from (("sink", sink.name, *reason_and_count) for reason_and_count in sink.dropped.items())
@@ -120,5 +119,5 @@ def _reported(view: StateView) -> Iterator[tuple[str, str, str, int]]:
 
 
 def describe_drop(component: str, reason: str) -> str:
-    """A newer release may have further reasons."""
+    """An edge is not trusted to report only known reasons."""
     return _LABELS[component].get(reason, f"Dropped by the {component}: {reason}")

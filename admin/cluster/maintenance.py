@@ -36,7 +36,7 @@ def drain_node(kafka: Kafka, topics: KafkaTopics, view: StateView, node: str, ra
     if state.role == COORDINATOR:
         raise ConflictError(f"{node} is a coordinator and has no clients: just stop it")
     if state.drain_rate is None:
-        raise ConflictError(f"{node} runs a release that cannot drain: stop it instead")
+        raise ConflictError(f"{node} has not joined the cluster: stop it instead")
     summary = f"Began to drain {node}" if rate else f"Ended the drain of {node}"
     with recorded(summary, node=node, rate=rate or 0), admin_errors():
         Writer(kafka).write(

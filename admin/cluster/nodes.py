@@ -53,7 +53,7 @@ class Node:
     drain_rate: float | None = None
     """Disconnects per second; 0 if it is not draining, null if it cannot."""
     admission: AdmissionState | None = None
-    """Its connects; null from a coordinator or an older release."""
+    """Its connects; null from a coordinator."""
 
 
 @dataclass(frozen=True)

@@ -9,11 +9,11 @@ from enum import Enum
 
 from admin.cluster.differences import differences
 from admin.cluster.disk import disk_problem
-from admin.cluster.formats import format_problem
 from admin.cluster.integrations import current_worker, running_workers
 from admin.cluster.quotas import describe, nearly_full
 from admin.cluster.states import ALIVE, STOPPED, UNRESPONSIVE, StateView
 from admin.formatting import counted, duration, first_few, node_kind
+from sluicemq.contracts.cluster_version import VERSION, mismatch
 from sluicemq.contracts.state_record import (
     BUSY_WAIT_SECONDS,
     COMBINED,
@@ -44,6 +44,7 @@ class Cause(Enum):
     """What problems have in common, worst first. One that explains or outweighs others comes before them."""
 
     KAFKA = "Kafka is unavailable"
+    VERSION = "The cluster has another version"
     NO_SERVICE = "Messages are not delivered"
     DOWN = "Components are down"
     DISK = "A disk is filling up"
@@ -52,7 +53,7 @@ class Cause(Enum):
     OVERLOAD = "Components are overloaded"
     INTEGRATION = "Integrations are interrupted"
     LIMIT = "Quotas are nearly full"
-    SETTINGS = "Settings or versions differ"
+    SETTINGS = "Settings differ"
     DRAIN = "Nodes are draining"
     SECURITY = "Settings are insecure"
 
@@ -75,6 +76,7 @@ class Problem:
 def problems(view: StateView) -> list[Problem]:
     """All current problems, worst first; empty if the cluster is healthy."""
     sources = (
+        _of_version,
         _of_kafka,
         _of_disk,
         _of_gateways,
@@ -109,15 +111,21 @@ def security_problems(view: StateView) -> list[Problem]:
     ]
 
 
+def _of_version(view: StateView) -> Iterator[Problem]:
+    has_run = view.gateways() or view.routers()  # otherwise its topics may only be missing or unread
+    if view.version != VERSION and has_run:
+        yield Problem("The cluster", "version", f"{mismatch(view.version)}.", Cause.VERSION)
+
+
 def _of_kafka(view: StateView) -> Iterator[Problem]:
     slow = [
         state
         for state, seen in view.gateways()
-        if seen.liveness == ALIVE and (state.kafka_round_trip_ms or 0) >= 1_000 * SLOW_SECONDS
+        if seen.liveness == ALIVE and state.kafka_round_trip_ms >= 1_000 * SLOW_SECONDS
     ]
     if not slow:
         return
-    seconds = max(state.kafka_round_trip_ms or 0 for state in slow) / 1_000
+    seconds = max(state.kafka_round_trip_ms for state in slow) / 1_000
     nodes = first_few([state.node for state in slow])
     suspect = (
         "the link to Kafka"
@@ -185,7 +193,7 @@ def _of_routers(view: StateView) -> Iterator[Problem]:
     routers = view.routers()
     active = view.active_router()
     for state, seen in routers:
-        who = f"Router {state.router_id}" if len(routers) > 1 and state.router_id else _ROUTER
+        who = f"Router {state.router_id}" if len(routers) > 1 else _ROUTER
         if seen.liveness == UNRESPONSIVE:
             forget = f", or run `sluicemq status --forget-router {state.router_id}`"
             yield _unresponsive(who, seen.seconds_ago, "" if who == _ROUTER else forget)
@@ -300,8 +308,6 @@ def _of_integrations(view: StateView) -> Iterator[Problem]:
 def _of_settings(view: StateView) -> Iterator[Problem]:
     for name, kind, predicate in differences(view):
         yield _problem(name, kind, predicate, Cause.SETTINGS)
-    if problem := format_problem(view):
-        yield _problem("The cluster", "format", problem, Cause.SETTINGS)
 
 
 def _of_quotas(view: StateView) -> Iterator[Problem]:

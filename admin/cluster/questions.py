@@ -21,7 +21,6 @@ from sluicemq.kafka_io.writing import Record, Writer
 
 _NODE_SECONDS = 5.0
 _NODE_ROUND_TRIPS = 12  # an edge's answer passes through a coordinator's transaction
-_ANSWERING_FORMAT = 3  # the release that introduced this record format is the first that answers
 
 
 class Questions:
@@ -38,10 +37,8 @@ class Questions:
         running = {state.node: state for state, seen in self._states.gateways() if seen.liveness == ALIVE}
         if node not in running:
             raise ConflictError(f"its node {node} is not running, or cannot reach Kafka")
-        if running[node].record_format < _ANSWERING_FORMAT:
-            raise ConflictError(f"its node {node} runs an older release")
         wanted = ActivityWanted(uuid.uuid4().hex, client_id, topic)
-        node_round_trip = (running[node].kafka_round_trip_ms or 0) / 1_000
+        node_round_trip = running[node].kafka_round_trip_ms / 1_000
         seconds = _NODE_SECONDS + _NODE_ROUND_TRIPS * node_round_trip
         request = Record(self._topics.disconnects(node), *client_activity.encode_request(wanted))
         answer = self._ask(f"its node {node}", request, self._topics.command_answers, wanted.command, seconds)

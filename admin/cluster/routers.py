@@ -14,7 +14,6 @@ class RouterInstance:
     """One router, active or not."""
 
     router_id: str
-    """Empty for a version without standbys."""
     is_active: bool
     """True for at most one."""
     state: str

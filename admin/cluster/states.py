@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Protocol, override
 
 from admin.errors import KafkaUnavailableError
-from sluicemq.contracts import state_record, tenant_record
+from sluicemq.contracts import cluster_version, state_record, tenant_record
 from sluicemq.contracts.cluster_settings import KEY_PREFIX, RecordedSettings
 from sluicemq.contracts.state_record import (
     ComponentState,
@@ -69,6 +69,8 @@ class StateView:
     own_store_id: str | None = None
     """The id of the session store that this process reads; empty if that has none, None if unknown."""
     tenants: TenantRecords = field(default_factory=TenantRecords)
+    version: int = cluster_version.VERSION
+    """The cluster's."""
 
     @classmethod
     def of(cls, reports: Iterable[ComponentState]) -> StateView:
@@ -80,6 +82,9 @@ class StateView:
 
     def take(self, key: bytes | None, value: bytes | None, *, is_new: bool) -> None:
         """Apply a record, skipping it if it is malformed."""
+        if key == cluster_version.KEY:
+            self.version = cluster_version.decode(value)
+            return
         if key and key.startswith(KEY_PREFIX):
             self.settings.take(key, value)
             return
@@ -106,8 +111,8 @@ class StateView:
         """All routers, by id. One that ended without a stable id is omitted once another has started."""
         found = [
             (state, self._seen(state, at))
-            for key, (state, at) in sorted(self._found.copy().items())
-            if isinstance(state, RouterState) and (key == state_record.ROUTER_KEY) == (not state.router_id)
+            for _, (state, at) in sorted(self._found.copy().items())
+            if isinstance(state, RouterState)
         ]
         last_start_ms = max((state.started_at_ms for state, _ in found), default=0)
         return [
@@ -171,7 +176,7 @@ class StateReader(States):
 
     def __init__(self, kafka: Kafka, topic: str) -> None:
         """Start reading."""
-        self.view = StateView()
+        self.view = StateView(version=cluster_version.UNNUMBERED)
         self.trouble: str | None = None
         self._writer = Writer(kafka)
         self._topic = topic

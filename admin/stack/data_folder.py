@@ -2,6 +2,7 @@
 
 DIR/lock           held while a stack runs on DIR; contains the supervisor's process id
 DIR/cluster.json   the Kafka cluster and topic prefix that the stored offsets refer to
+DIR/version        the cluster's version at the last start
 DIR/ballast        space that a start on a full disk frees
 DIR/logs/          one file per component
 DIR/kafka/         the broker's data and settings
@@ -14,6 +15,7 @@ DIR/identity.db    the default identity database: users, credentials and blocked
 DIR/statistics.db  the history of the gateways' counters
 """
 
+import json
 import logging
 import os
 import stat
@@ -26,6 +28,7 @@ from pathlib import Path
 lazy import filelock
 
 from admin.errors import AdminError, UsageError
+from sluicemq.contracts.cluster_version import VERSION
 
 log = logging.getLogger(__name__)
 
@@ -58,19 +61,24 @@ class DataFolder:
         return self.path / "ballast"
 
     @property
-    def checkpoint(self) -> Path:
-        """Where earlier versions kept the router's position, which is migrated to Kafka."""
-        return self.path / "router" / "checkpoint"
+    def version(self) -> Path:
+        """A copy of the cluster's version, for the time before Kafka answers."""
+        return self.path / "version"
+
+    @property
+    def router(self) -> Path:
+        """The first router's folder."""
+        return self.path / "router"
 
     @property
     def snapshots(self) -> Path:
         """The router's copies of the subscription table."""
-        return self.path / "router" / "snapshots"
+        return self.router / "snapshots"
 
     @property
     def scratch(self) -> Path:
         """Spark's scratch space, which a new run does not need."""
-        return self.path / "router" / "scratch"
+        return self.router / "scratch"
 
     @property
     def sink_scratch(self) -> Path:
@@ -106,6 +114,25 @@ class DataFolder:
     def logs(self) -> Path:
         """The components' log files."""
         return self.path / "logs"
+
+    @property
+    def has_run(self) -> bool:
+        """Whether a stack has got far enough to store anything here."""
+        return self.kafka.exists() or self.router.exists()
+
+    @property
+    def is_current(self) -> bool:
+        """Whether its cluster is known to need no upgrade."""
+        return not self.has_run or (self.version.exists() and self.version.read_text() == str(VERSION))
+
+    def note_current(self) -> None:
+        """Call it once the cluster has this release's version."""
+        if not self.is_current:
+            self.version.write_text(str(VERSION))
+
+    def bind(self, cluster_id: str | None, prefix: str) -> None:
+        """Write `binding`. The id is None for the embedded broker."""
+        self.binding.write_text(json.dumps({"cluster_id": cluster_id, "topic_prefix": prefix}))
 
 
 @contextmanager

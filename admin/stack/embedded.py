@@ -36,9 +36,13 @@ from admin.stack.supervisor import Part, Supervisor
 from admin.stack.valkey import ValkeyServer
 from admin.stack.wheel import build_wheel
 from admin.topic_audit import DEFAULT_PARTITIONS
+from admin.upgrade.context import Cluster, Stores
+from admin.upgrade.data_folder import add_binding, router_checkpoint
+from admin.upgrade.upgrading import upgrade_cluster
+from sluicemq.contracts.cluster_version import VERSION
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.ordering import OrderingRules
-from sluicemq.contracts.record_format import Sharing
+from sluicemq.contracts.sharing import Sharing
 from sluicemq.contracts.topic_overrides import TopicOverrides
 from sluicemq.formats.archive import ArchiveFormat
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
@@ -300,6 +304,7 @@ def embedded_stack(
         broker, stack_kafka = _kafka(options, data)
         if options.disk_reserve:
             make_room(data, options.disk_reserve, stack_kafka.overrides, on_event)
+        add_binding(data)
         stack_kafka.claim(data)
         own_store = None
         if options.persistence and options.store is None:
@@ -332,7 +337,8 @@ def embedded_stack(
             if own_store:
                 supervisor.start(own_store.prepare())
             cluster = launcher.start_spark_cluster(sinks) if options.spark_workers else None
-            launcher.start_data_path(broker, mqtt, sinks.store, cluster)
+            stores = Stores(options.topic_prefix, sinks.store, url, sinks.message_store, sinks.statistics)
+            launcher.start_data_path(broker, mqtt, stores, cluster)
             if data.integrations.exists():
                 forget_removed(stack_kafka, integrated.names if integrated else ())
             launcher.start_integrations(integration_parts)
@@ -466,10 +472,10 @@ class _Launcher:
         self,
         broker: KafkaBroker | None,
         mqtt: list[MqttAddress],
-        store: str | None,
+        stores: Stores,
         cluster: SparkCluster | None,
     ) -> None:
-        """Start the broker, the router and the gateways, and wait until messages are routed."""
+        """Start the broker, upgrade its data, start the router and the gateways, and wait until messages are routed."""
         supervisor = self.supervisor
         options = self.options
         bootstrap = self.kafka.connection.bootstrap
@@ -478,19 +484,26 @@ class _Launcher:
         def report(what: str) -> None:
             self.on_event(f"{what} ({time.monotonic() - began_at:.1f} s)")
 
+        # Both JVMs take seconds to load their classes, so they start together, and the router waits for its topics.
+        # It would not wait for an upgrade, or for the limits of `sharing`.
+        starts_router_early = broker is not None and self.data.is_current and options.sharing is None
         if broker:
             supervisor.start(broker.prepare())
-        # Both JVMs take seconds to load their classes, so they start together; the router waits for its topics.
-        self._start_router("router", cluster)
+        if starts_router_early:
+            self._start_router("router", cluster)
         if broker:
             supervisor.wait_for("kafka", kafka.STARTED, kafka.SECONDS_TO_START)
             _prepare_topics(self.kafka, options, self.partitions, self.on_event)
         report(f"Kafka is up on {bootstrap}")
+        store = stores.sessions
         if store is not None and options.store is None:
             supervisor.wait_for("valkey", valkey.STARTED, valkey.SECONDS_TO_START)
+        self._upgrade(stores)
         record_settings(
             self.kafka, self.data, store, options.gateway_settings, self.on_event, options.sharing
         )
+        if not starts_router_early:
+            self._start_router("router", cluster)
         if (
             "--hooks" in options.router_options
         ):  # until the router announces them, nodes retain what is published
@@ -513,6 +526,13 @@ class _Launcher:
         for part in parts:
             self.supervisor.wait_for(part.name, integrations.STARTED, integrations.SECONDS_TO_START)
             self.on_event(f"Component {part.name} is running; metrics {self.metrics.urls[part.name]}")
+
+    def _upgrade(self, stores: Stores) -> None:
+        own = self.kafka
+        cluster = Cluster(own.connection, own.topics, stores, router_checkpoint(self.data), own.overrides)
+        if upgrade_cluster(cluster, self.on_event):
+            self.on_event(f"The cluster now has version {VERSION}")
+        self.data.note_current()
 
     def _start_router(self, name: str, cluster: SparkCluster | None) -> None:
         options = self.options

@@ -16,6 +16,7 @@ from admin.stack.java import LEAN_MEMORY
 from admin.stack.spark_cluster import SparkCluster
 from admin.stack.spark_submit import ROUTER_JIT, submit_command, submit_environment
 from admin.stack.supervisor import Part
+from admin.topic_ordering import establish_rules
 from sluicemq.configuration.sources import FILE_VARIABLE
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.topic_overrides import TopicOverrides
@@ -79,7 +80,7 @@ def router_part(
     # Spark never cleans up after a killed run.
     shutil.rmtree(scratch, ignore_errors=True)
     command = _submit(scratch, slots_for(partitions), cluster, heap)
-    command += ["--kafka", kafka, "--checkpoint", str(data.checkpoint), "--trigger", "realtime"]
+    command += ["--kafka", kafka, "--trigger", "realtime"]
     command += ["--snapshot-dir", str(snapshots), "--router-id", name, *job_options]
     environment = submit_environment() | (cluster.environment() if cluster else {})
     environment["SPARK_SUBMIT_OPTS"] += f" {shlex.join((*_HEAP, *ROUTER_JIT))}"
@@ -100,6 +101,7 @@ def train(place: Path, kafka: str) -> None:
     """
     topics = KafkaTopics()
     with topic_administration(KafkaConnection(kafka), TopicOverrides()) as administration:
+        establish_rules(administration, topics, None, replication_factor=1)
         administration.create([*topics.shared(1, 1), *topics.of_node("gw1")], replication_factor=1)
     command = [*_submit(place / "scratch", 4), "--kafka", kafka]
     command += ["--trigger", "available-now", "--snapshot-dir", str(place / "snapshots")]

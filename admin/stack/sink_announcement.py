@@ -4,7 +4,6 @@ import logging
 
 from admin.stack.sink import Sinks
 from sluicemq.contracts import state_record
-from sluicemq.contracts.record_format import NEWEST_FORMAT
 from sluicemq.contracts.state_record import SinkState
 from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.kafka_io import Kafka, KafkaException
@@ -28,9 +27,7 @@ def announce_sinks(kafka: Kafka, topic: str, sinks: Sinks, *, forget_others: boo
     now_ms = epoch_ms()
     try:
         for name, destination in destinations.items():
-            state = SinkState(
-                name, now_ms, _INTERVAL_SECONDS, now_ms, "starting", record_format=NEWEST_FORMAT
-            )
+            state = SinkState(name, now_ms, _INTERVAL_SECONDS, now_ms, "starting")
             key, value = state_record.encode(state)
             if destination or forget_others:
                 writer.write(topic, key, value if destination else None)

@@ -6,22 +6,17 @@ from dataclasses import dataclass, replace
 
 from admin.errors import AdminError, UsageError
 from admin.kafka_errors import admin_errors
-from admin.kafka_topics import topic_administration
+from admin.kafka_topics import Difference, topic_administration
 from admin.stack.data_folder import DataFolder
 from admin.stack.jars import login_environment
 from admin.stack.supervisor import Part
-from admin.topic_audit import DEFAULT_PARTITIONS, TopicAudit, is_marker_retention, shared_topics
+from admin.topic_audit import DEFAULT_PARTITIONS, TopicAudit, shared_topics
 from admin.topic_ordering import establish_rules
-from admin.topic_repair import apply_settings, retention_effects
-from sluicemq.contracts.kafka_topics import COMPRESSION, KafkaTopics
+from admin.topic_repair import apply_settings, is_harmless, retention_effects
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.ordering import OrderingRules
-from sluicemq.contracts.record_sizes import (
-    RECORD_LIMIT,
-    SEGMENT_LIMIT,
-    required_record_bytes,
-)
 from sluicemq.contracts.topic_overrides import OVERRIDES_VARIABLE, RETENTION, SEGMENT_AGE, TopicOverrides
-from sluicemq.formats.message_topics import DEFAULT_PREFIX, MAX_PACKET_BYTES
+from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 from sluicemq.kafka_config.connection import CONFIG_VARIABLE
 from sluicemq.kafka_io import KafkaConnection
 from sluicemq.kafka_io.preflight import check_access
@@ -110,11 +105,7 @@ class StackKafka:
             differences = audit.differences(topic for topic in wanted if topic.name in found)
             if self.is_embedded:
                 # Nobody else administers this broker, so its size limits are brought up to date here.
-                changes = [
-                    difference
-                    for difference in differences
-                    if _is_automatic(audit, difference.topic, difference.setting)
-                ]
+                changes = [difference for difference in differences if _is_automatic(audit, difference)]
                 apply_settings(admin, changes)
                 for effect in retention_effects(self.topics, changes):
                     on_event(effect)
@@ -131,26 +122,19 @@ class StackKafka:
         return count
 
 
-def _is_automatic(audit: TopicAudit, topic: str, setting: str) -> bool:
-    if setting in audit.overrides.of(topic) or is_marker_retention(topic, setting):
-        return True
-    if setting == COMPRESSION:
-        return setting not in audit.found[topic].config
-    if setting == SEGMENT_AGE:  # it follows the retention, which stays unless one is given
-        return RETENTION in audit.overrides.of(topic) or setting not in audit.found[topic].config
-    if setting not in (RECORD_LIMIT, SEGMENT_LIMIT):
-        return False
-    size = audit.found[topic].config.get(setting)
-    return size is None or int(size) < required_record_bytes(topic, audit.packet_bytes)
+def _is_automatic(audit: TopicAudit, difference: Difference) -> bool:
+    given = audit.overrides.of(difference.topic)
+    follows_retention = difference.setting == SEGMENT_AGE and RETENTION in given
+    return difference.setting in given or follows_retention or is_harmless(audit, difference)
 
 
 def bind_data_folder(data: DataFolder, cluster_id: str | None, prefix: str) -> None:
-    """Record which topics the folder's checkpoint and stores refer to; `cluster_id` is None for the embedded broker.
+    """Record which topics the folder's checkpoints and stores refer to; `cluster_id` is None for the embedded broker.
 
     Raises:
         UsageError: They refer to others.
     """
-    if data.kafka.exists() or data.checkpoint.parent.exists():  # Otherwise nothing has run here yet.
+    if data.has_run:
         used = _binding(data)
         if used != (cluster_id, prefix):
             raise UsageError(
@@ -158,15 +142,13 @@ def bind_data_folder(data: DataFolder, cluster_id: str | None, prefix: str) -> N
                 f" {_describe(cluster_id, prefix)}: give another --data folder."
             )
     else:
-        data.binding.write_text(json.dumps({"cluster_id": cluster_id, "topic_prefix": prefix}))
+        data.bind(cluster_id, prefix)
 
 
 def _binding(data: DataFolder) -> tuple[str | None, str]:
     try:
         stored = json.loads(data.binding.read_text())
         return stored["cluster_id"], stored["topic_prefix"]
-    except FileNotFoundError:
-        return None, DEFAULT_PREFIX  # Earlier versions had no other choice.
     except (OSError, ValueError, KeyError, TypeError) as error:
         raise UsageError(
             f"Cannot read {data.binding} ({error}): restore it, or give another --data folder."

@@ -3,8 +3,6 @@
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, closing, suppress
 
-from admin.cluster.formats import old_components
-from admin.cluster.states import StateView
 from admin.errors import AdminError
 from admin.kafka_errors import admin_errors
 from admin.stack.data_folder import DataFolder
@@ -13,7 +11,7 @@ from sluicemq.configuration.catalog import SETTINGS
 from sluicemq.configuration.cluster_settings import CLIENT_TYPES, parse_client_type
 from sluicemq.configuration.model import upper_case_environment
 from sluicemq.contracts.cluster_settings import STORE, RecordedSetting
-from sluicemq.contracts.record_format import NEWEST_FORMAT, Sharing, format_in, newest_format, sharing_in
+from sluicemq.contracts.sharing import Sharing
 from sluicemq.contracts.state_record import GatewayState, unresponsive_after
 from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.kafka_config.errors import SettingsConflictError
@@ -51,9 +49,8 @@ def record_settings(
                 connected = opened.enter_context(closing(open_store(store_url, prefix=cluster.topics.prefix)))
                 connected.check_requirements()
                 store = IdentifiedStore(connected, store_url)
-            if sharing is not None or (cluster.is_embedded and _is_upgrade_due(log)):
-                for setting in newest_format(author, sharing or sharing_in(log.settings)):
-                    agreement.change(setting)
+            if sharing is not None:
+                agreement.change(sharing.recorded_by(author))
             for name in (STORE, *values):
                 if not (cluster.is_embedded or _is_own(log, name, author)):
                     continue
@@ -67,14 +64,6 @@ def record_settings(
                 agreement.require(RecordedSetting(name, value, author) for name, value in values.items())
     except StoreError as error:
         raise AdminError(f"Cannot check the session store: {error}.") from error
-
-
-def _is_upgrade_due(log: SettingsLog) -> bool:
-    """An old node that has joined the stack's Kafka may still wait for it, however old its report is."""
-    if format_in(log.settings) >= NEWEST_FORMAT:
-        return False
-    nodes = [report for report in log.reports() if isinstance(report, GatewayState)]
-    return not old_components(StateView.of(nodes))
 
 
 def _is_own(log: SettingsLog, name: str, author: str) -> bool:

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.topic_overrides import TopicOverrides
 from sluicemq.kafka_config.connection import Kafka
 
 type Progress = Callable[[str], None]
@@ -33,3 +34,5 @@ class Cluster:
     """They are converted already."""
     router_checkpoint: Path | None = None
     """The `--checkpoint` folder of a router of release 9f661f1."""
+    overrides: TopicOverrides | None = None
+    """For new topics; None for those of `SLUICEMQ_TOPIC_CONFIG`."""

@@ -24,6 +24,7 @@ from bench.routes import NODE, create_node, mixed_filters, write_routes
 from bench.stacks import PARTITIONS, with_memory
 from bench.statistics import Rollover, around, median
 from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io.settings_log import SettingsLog
 
 _MIB = 2**20
 _SECONDS_TO_ROUTE = 420.0
@@ -140,6 +141,7 @@ def _measure(environment: Environment, size: Size, routes: int, folder: Path) ->
     with running_kafka(folder / "kafka") as (broker, _):
         with topic_administration(broker.bootstrap) as administration:
             administration.create(topics.shared(publish_partitions=PARTITIONS))
+        SettingsLog(broker.bootstrap, topics).write_version()
         create_node(broker.bootstrap, topics)
         environment.notify(f"writing {routes:,} routes")
         began_at = time.monotonic()

@@ -24,6 +24,7 @@ from bench.relay import KafkaRelay
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.kafka_io.offsets import Offsets
 from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.settings_log import SettingsLog
 from sluicemq.kafka_io.topics import create_topics
 
 _TOPICS = KafkaTopics()
@@ -40,6 +41,7 @@ def measure_spool(environment: Environment) -> Result:
     count, folder = environment.million, environment.folder / "spool"
     with running_kafka(folder) as (broker, supervisor), KafkaRelay(broker.bootstrap) as relay:
         create_topics(broker.bootstrap, _TOPICS.shared(4), replication=1)
+        SettingsLog(broker.bootstrap, _TOPICS).write_version()
         supervisor.start(coordinator_part(_COORDINATOR, broker.bootstrap))
         supervisor.wait_for(_COORDINATOR, gateway.COORDINATING, gateway.SECONDS_TO_START)
         with _edge(

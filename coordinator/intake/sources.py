@@ -8,11 +8,13 @@ from typing import override
 
 from coordinator.intake.records import Entry, LogRecord, read_inbox, read_uplink
 from coordinator.publishing.records import Prepared
-from sluicemq.contracts import session_event
+from sluicemq.contracts import session_event, state_record
+from sluicemq.contracts.cluster_version import VERSION, describe
 from sluicemq.contracts.hooked_record import Notice
 from sluicemq.contracts.link import messages
 from sluicemq.contracts.link.envelope import Envelope, SpoolPosition
 from sluicemq.contracts.link.leases import (
+    LONGEST_HEARTBEAT_SECONDS,
     UNORDERED_KINDS,
     EdgeRecord,
     Fence,
@@ -20,6 +22,7 @@ from sluicemq.contracts.link.leases import (
     Join,
     LeaseExpired,
     Leave,
+    OtherVersion,
     Serving,
 )
 from sluicemq.contracts.link.messages import Event
@@ -27,6 +30,7 @@ from sluicemq.contracts.link.monitoring import GetCoordinatorStatus
 from sluicemq.contracts.link.port import BEST_EFFORT, FENCED, InboundMessage, Log, Result
 from sluicemq.contracts.retained_record import RetainedRecord
 from sluicemq.contracts.session_event import ConnectionEnded, DisconnectWanted
+from sluicemq.contracts.state_record import EDGE, FailingCheck, GatewayState
 from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.system_topics import BROKERS
@@ -161,7 +165,7 @@ class Uplink(Source):
         self.state.epoch += 1
         self.is_announced = effects.can_answer
         effects.needs_commit = True
-        effects.events = [Serving(self._coordinator)]
+        effects.events = [Serving(self._coordinator, VERSION)]
         effects.requests = [_as_request(Fence("", connection_id)) for connection_id in self.state.fenced]
 
     def expire(self, effects: Effects) -> None:
@@ -179,12 +183,7 @@ class Uplink(Source):
             self._fence(envelope.boot, content, effects)
             return
         if isinstance(content, Join) and envelope.boot != self.state.boot:
-            self.state = EdgeRecord(
-                envelope.boot, content.lease_ms, self.state.epoch, streams=self.state.streams
-            )
-            effects.results.clear()
-            effects.spooled = None
-            self.announce(effects)
+            self._join(envelope.boot, content, effects)
         is_latest = envelope.boot == self.state.boot
         if is_latest:
             self.heard_at = time.monotonic()
@@ -203,6 +202,35 @@ class Uplink(Source):
         if is_latest and envelope.wants_result:
             effects.results[envelope.sequence] = result
 
+    def _join(self, incarnation: str, join: Join, effects: Effects) -> None:
+        self.state = EdgeRecord(incarnation, epoch=self.state.epoch, streams=self.state.streams)
+        effects.results.clear()
+        effects.spooled = None
+        if join.version == VERSION:
+            self.state.lease_ms = join.lease_ms
+            self.announce(effects)
+        else:
+            log.warning("Edge %s is not served, because it has %s", self.node, describe(join.version))
+            self.state.refused_version = join.version
+            effects.events = []
+            self._refuse(join.version, effects)
+
+    def _refuse(self, version: int, effects: Effects) -> None:
+        """Tell the edge, and list it in the status: without a lease, its own reports are dropped."""
+        if OtherVersion(VERSION) in effects.events:
+            return
+        effects.events.append(OtherVersion(VERSION))
+        now_ms = epoch_ms()
+        remedy = "upgrade the cluster" if version > VERSION else "upgrade the edge"
+        reason = (
+            f"it has {describe(version)} and the cluster version {VERSION}, so it is not served: {remedy}"
+        )
+        failing = (FailingCheck("version", reason, now_ms),)
+        report = GatewayState(
+            self.node, now_ms, LONGEST_HEARTBEAT_SECONDS, self.state.boot, now_ms, role=EDGE, failing=failing
+        )
+        effects.reports.append(LogRecord(Log.STATES, *state_record.encode(report), []))
+
     def _advance_stream(self, position: SpoolPosition, effects: Effects) -> bool:
         """Note a spooled message's position; False if it must be skipped."""
         streams = self.state.streams
@@ -220,7 +248,11 @@ class Uplink(Source):
     def _heartbeat(self, epoch: int, effects: Effects) -> None:
         """Repeat what the edge evidently does not know: its events may have outlived their topic's retention."""
         effects.needs_commit = True  # share dispatchers watch the edge's record
-        missed = Serving(self._coordinator) if self.state.lease_ms else LeaseExpired()
+        # After `LeaseExpired`, an edge joins again at once. That helps only if the cluster has been upgraded since.
+        if (version := self.state.refused_version) is not None and version != VERSION:
+            self._refuse(version, effects)
+            return
+        missed = Serving(self._coordinator, VERSION) if self.state.lease_ms else LeaseExpired()
         if (not self.state.lease_ms or epoch != self.state.epoch) and missed not in effects.events:
             effects.events.append(missed)
 

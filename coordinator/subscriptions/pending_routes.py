@@ -216,8 +216,7 @@ class PendingRoutes:
     def _encode(self, topic: str, qos: int, room: int) -> list[bytes] | None:
         parts = []
         for filter, kind, nodes in self._matching(topic, qos):
-            sharing = self._lists.sharing() if kind == DEVICE else None
-            is_listed = sharing is not None and len(nodes) >= sharing.fewest_devices
+            is_listed = kind == DEVICE and len(nodes) >= self._lists.sharing.fewest_devices
             if len(nodes) * (_LISTED_BYTES if is_listed else len(filter) + _ROW_BYTES) > room:
                 return None  # without encoding, so that the work is bounded for any number of subscribers
             rows = self._rows.setdefault(filter, {})

@@ -2,6 +2,7 @@
 #   cp deploy/compose/compose.env.example deploy/compose/.env       # then set the passwords
 #   docker compose -f deploy/compose/compose.yaml up --build --detach
 #   docker compose -f deploy/compose/compose.yaml run --rm --no-deps admin users add ann
+# After a new release, stop the components and run `run --rm admin cluster upgrade` (docs/upgrading.md).
 # Each history sink needs a JVM, so they are optional: --profile archive, --profile messages, --profile statistics.
 # --profile integrations runs the bridges and webhooks of integrations/integrations.toml, and --profile kafka-integrations the rest.
 # Ports are published on loopback only, because clients are not authenticated by default (docs/security.md).
@@ -197,9 +198,6 @@ services:
       - --kafka=${KAFKA_SERVERS:-kafka:9092}
       - --router-id=router
       - --snapshot-dir=/tmp/sluicemq-routes
-      # Only for an upgrade (docs/upgrading.md).
-      - --checkpoint=/checkpoint/router
-    volumes: ["checkpoint:/checkpoint:ro"]
     depends_on: *after-sinks
     # A router waits up to 60 s for the other to take over.
     stop_grace_period: 75s
@@ -214,11 +212,7 @@ services:
       - --router-id=router2
       - --snapshot-dir=/tmp/sluicemq-routes
     stop_grace_period: 75s
-    depends_on:
-      <<: *after-topics
-      # The migration comes first.
-      router:
-        condition: service_healthy
+    depends_on: *after-sinks
 
   sink:
     <<: *job
@@ -329,6 +323,5 @@ volumes:
   kafka:
   valkey:
   postgres:
-  checkpoint:
   archive:
   kafka-integrations:

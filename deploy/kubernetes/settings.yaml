@@ -44,7 +44,7 @@ stringData:
   # The MQTT password of the optional integration workers.
   integrations: change-me
 ---
-# Creates missing Kafka topics, and fails if one has wrong settings. Run it first at each upgrade.
+# Creates missing Kafka topics, and fails if one has wrong settings.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from contextlib import AsyncExitStack
 
 from edge.gateway.context import EdgeContext
-from edge.gateway.errors import LeaseExpiredError
+from edge.gateway.errors import GatewayError, LeaseExpiredError
 from edge.gateway.gateway import Edge
 from edge.gateway.link.clock import ClusterClock
 from edge.gateway.link.downlinks import skip_to_ends
@@ -16,7 +16,8 @@ from edge.gateway.link.remote import RemoteLink, Superseded
 from edge.gateway.link.tuning import uplink_appender
 from edge.gateway.offline.edge import SpoolingEdge
 from edge.gateway.settings.config import GatewayConfig
-from sluicemq.contracts.link.leases import LeaseExpired
+from sluicemq.contracts.cluster_version import mismatch
+from sluicemq.contracts.link.leases import LeaseExpired, OtherVersion
 from sluicemq.kafka_config.timeouts import round_trip
 from sluicemq.kafka_io.role_topics import create_edge_topics
 from sluicemq.telemetry.counters import Counters
@@ -52,6 +53,7 @@ class RemoteEdge:
         self._shutdown = AsyncExitStack()
         if on_fatal is not None:
             self._link.listen(Superseded, lambda _: on_fatal(duplicate_node(config, "another edge")))
+            self._link.listen(OtherVersion, lambda event: on_fatal(GatewayError(mismatch(event.version))))
             expired = f"The cluster heard nothing from this edge for {config.lease:g} s and has released its sessions"
             self._link.listen(LeaseExpired, lambda _: on_fatal(LeaseExpiredError(expired)))
 

@@ -101,7 +101,7 @@ class Position:
 
     @classmethod
     def decode(cls, value: bytes) -> Position:
-        """Read a record, or the `generation.json` of release 9f661f1; raises `RecordError`."""
+        """Read a record; raises `RecordError`."""
         record = typed_json.load(PositionRecord, value, "the position")
         generation = Generation(
             record.number,

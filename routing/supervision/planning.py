@@ -12,14 +12,14 @@ from pathlib import Path
 from routing.errors import CheckpointError
 from routing.failures import Failure
 from routing.records import BLOCK_SECONDS, block_seconds
-from routing.supervision.checkpoints import committed_offsets, position_on_disk
+from routing.supervision.checkpoints import committed_offsets
 from routing.supervision.generations import FIRST, Generation, Position, SourceOffsets
 from routing.supervision.metrics import RouterMetrics
 from routing.supervision.router_log import RouterLog
 from routing.supervision.survey import Survey, survey_table
 from routing.supervision.target_watch import TargetWatch
 from sluicemq.contracts.kafka_topics import KafkaTopics
-from sluicemq.contracts.record_format import Sharing
+from sluicemq.contracts.sharing import Sharing
 from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.topics import Shape
 from sluicemq.kafka_config.errors import PartitionsChangedError
@@ -72,8 +72,7 @@ class QueryPlan:
     """Scratch space for Spark. No other query ever uses it."""
     survey: Survey | None = None
     """The route table just before the query read it."""
-    sharing: Sharing | None = None
-    """None while the cluster writes format 1."""
+    sharing: Sharing = field(default_factory=Sharing)
     has_hooked_topic: bool = False
     """Whether `tbmq.msg.hooked` exists, as it does once a router has had hooks."""
 
@@ -119,13 +118,12 @@ class Planner:
         metrics: RouterMetrics,
         may_store: Callable[[], bool] = lambda: True,
         has_fixed_tables: bool = True,
-        sharing: Callable[[], Sharing | None] = lambda: None,
     ) -> None:
         """`has_fixed_tables` is false if a query loads the route table for each batch."""
         self._kafka = kafka
         self._topics = topics
         self._scratch = scratch
-        self._sharing = sharing
+        self.sharing = Sharing()
         self._may_store = may_store
         self._has_fixed_tables = has_fixed_tables
         self._claimed: set[int] = set()
@@ -144,18 +142,12 @@ class Planner:
         self._partitions = 0
         self.targets = TargetWatch(kafka, topics)
 
-    def prepare(self, old_checkpoint: str | None) -> None:
-        """Check that Kafka is ready, create the router's topic, and migrate a checkpoint if Kafka has no position."""
+    def prepare(self) -> None:
+        """Check that Kafka is ready, and create the router's topic."""
         self._subscriptions.ends()
         self._source_ends()
         self._router_log.create()
         self._removals = self._router_log.removals()  # now, so that a takeover has little to read
-        if not old_checkpoint or self._router_log.load() is not None:
-            return
-        if position := position_on_disk(Path(old_checkpoint), self._source.topic):
-            self._verify_source(position.generation, f"the checkpoint {old_checkpoint}")
-            self._router_log.store(position)
-            _log.info("Migrated the checkpoint %s to %s", old_checkpoint, self._topics.router)
 
     def restart(self, previous: QueryPlan) -> QueryPlan:
         """Plan a query from the stored position, while this router runs none.
@@ -168,7 +160,7 @@ class Planner:
             _log.warning(
                 "%s has no position; routing %s from its start", self._topics.router, self._source.topic
             )
-        topic_id = self._verify_source(position.generation, f"the position in {self._topics.router}")
+        topic_id = self._verify_source(position.generation)
         self._quarantine |= position.quarantine
         if position.generation.number not in self._claimed:
             self._metrics.drops.take_over(position.generation.offsets or {})
@@ -203,9 +195,7 @@ class Planner:
         return sum(self._source.ends().values()) - sum((self._last_saved(running).offsets or {}).values())
 
     def is_outdated(self, plan: QueryPlan) -> bool:
-        """Whether a target topic is to be paused or has returned, or the format is new. Cheap enough for a loop."""
-        if plan.sharing != self._sharing():
-            return True
+        """Whether a target topic is to be paused or has returned. Cheap enough for a loop."""
         if time.monotonic() >= self._refresh_at:
             with contextlib.suppress(RouteTableError):
                 self._source_ends()
@@ -316,7 +306,7 @@ class Planner:
             previous.block_seconds,
             ends,
             survey=survey,
-            sharing=self._sharing(),
+            sharing=self.sharing,
             has_hooked_topic=self._topics.hooked in existing,
         )
 
@@ -385,7 +375,7 @@ class Planner:
         self._router_log.store(position)
         self._metrics.drops.advance(position.generation.offsets or {})
 
-    def _verify_source(self, reached: Generation, origin: str) -> str:
+    def _verify_source(self, reached: Generation) -> str:
         """Return the source's topic id, unless its offsets have gone back."""
         _, topic_id = self._source.identity()
         try:
@@ -399,8 +389,8 @@ class Planner:
                     self._source.bounds(number, offset)
         except LogTruncatedError as error:
             raise CheckpointError(
-                f"{origin} does not match Kafka: {error}. New messages would be skipped or "
-                'dropped as duplicates. Check --kafka and --checkpoint, or see "Kafka lost data" in docs/backup.md.'
+                f"the position in {self._topics.router} does not match Kafka: {error}. New messages would be "
+                'skipped or dropped as duplicates. Check --kafka, or see "Kafka lost data" in docs/backup.md.'
             ) from None
         return topic_id
 

@@ -28,7 +28,7 @@ class RouterLog:
         self._removals_end = 0
 
     def create(self) -> None:
-        """Create the topic if it is missing, as after an upgrade.
+        """Create the topic if it is missing. An operator deletes it to have the whole log routed again.
 
         Raises:
             TopicRejectedError: Kafka does not allow it.

@@ -3,11 +3,10 @@
 import os
 import socket
 import uuid
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 
 from routing.supervision.supervisor import Supervisor
 from sluicemq.contracts import state_record
-from sluicemq.contracts.record_format import NEWEST_FORMAT
 from sluicemq.contracts.state_record import DiskState, RouterState
 from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.kafka_io.failure_history import Report
@@ -19,13 +18,7 @@ from sluicemq.telemetry.version import installed_version
 
 
 def router_reporter(supervisor: Supervisor, state: Callable[[], RouterState]) -> StateReporter:
-    """The active router's state is also written under a key that all routers share."""
-
-    def records() -> Iterator[tuple[bytes, bytes]]:
-        key, value = state_record.encode(present := state())
-        yield key, value
-        if present.is_active:
-            yield state_record.ROUTER_KEY, value
+    """Reports what `state` returns."""
 
     def load_history() -> None:
         own = state()
@@ -34,7 +27,12 @@ def router_reporter(supervisor: Supervisor, state: Callable[[], RouterState]) ->
     writer = driver_writer(supervisor.kafka)
     topic = supervisor.topics.states
     return StateReporter(
-        "the router", topic, lambda: writer.producer, records, supervisor.stats.changed, load_history
+        "the router",
+        topic,
+        lambda: writer.producer,
+        lambda: [state_record.encode(state())],
+        supervisor.stats.changed,
+        load_history,
     )
 
 
@@ -81,7 +79,6 @@ def describe(
             started_at_ms=started_at_ms,
             state=stats.state,
             version=installed,
-            record_format=NEWEST_FORMAT,
             trigger=trigger,
             rollover_seconds=supervisor.rollover_seconds,
             generation=plan.generation.number,

@@ -41,11 +41,14 @@ from routing.supervision.planning import REFRESH_SECONDS, Planner, QueryPlan
 from routing.supervision.role import WARM_UP_SECONDS, RouterRole
 from routing.supervision.router_stats import RUNNING, STOPPED, WAITING, RouterStats
 from sluicemq.contracts.kafka_topics import KafkaTopics
-from sluicemq.contracts.record_format import Sharing
+from sluicemq.contracts.sharing import sharing_in
+from sluicemq.kafka_config.errors import KafkaNotReadyError
 from sluicemq.kafka_config.timeouts import Backoff, round_trip
 from sluicemq.kafka_io import Kafka
 from sluicemq.kafka_io.drain_barrier import DrainBarrier
+from sluicemq.kafka_io.settings_log import SettingsLog
 from sluicemq.kafka_io.shared_clients import shared_clients
+from sluicemq.kafka_io.topics import TopicRejectedError
 from sluicemq.routes.errors import RouteTableError
 from sluicemq.telemetry.jvm_signals import JVM_ERRORS
 from sluicemq.telemetry.spark_job import JVM_GONE
@@ -86,8 +89,6 @@ class Supervisor:
     kafka: Kafka
     topics: KafkaTopics
     snapshot_dir: Path
-    checkpoint: str | None = None
-    """A checkpoint folder to migrate."""
     rollover_seconds: float | None = None
     """How often the position is stored and a changed table is loaded; None if the query starts its own batches."""
     scratch: Path = field(default_factory=lambda: Path(tempfile.gettempdir()))
@@ -101,8 +102,8 @@ class Supervisor:
     """The file that `prepare` takes its hooks from."""
     drop_log: ReportLog | None = None
     """Where the queries of `prepare` report their drops."""
-    sharing: Callable[[], Sharing | None] = field(default=lambda: None, kw_only=True)
-    """See `QueryPlan.sharing`."""
+    check_version: Callable[[], SettingsLog | None] = lambda: None
+    """As `sluicemq.kafka_io.version_check.check_version`. It is called once Kafka answers, before the first query."""
     plan: QueryPlan = field(default_factory=QueryPlan)
     query: StreamingQuery | None = None
     """The query that runs `plan`. During a rollover both are the older generation's."""
@@ -133,7 +134,6 @@ class Supervisor:
             self.metrics,
             lambda: not self.election.is_lost,
             has_fixed_tables=self.rollover_seconds is not None,
-            sharing=self.sharing,
         )
 
     @property
@@ -152,11 +152,12 @@ class Supervisor:
         Raises:
             CheckpointError: The position is damaged or does not match Kafka.
             KafkaAccessError: Kafka rejects the router.
+            OtherVersionError: The cluster has another version.
             PartitionsChangedError: `tbmq.msg.all` has grown.
             RouterFailedError: The query keeps failing, or Spark cannot run it.
         """
         try:
-            self._await_kafka(self.checkpoint)
+            self._await_kafka()
             self.stats.slot_shortage = self.check_spark()
             with self.heartbeats(), contextlib.closing(self._drain_barrier):
                 self._run()
@@ -480,16 +481,20 @@ class Supervisor:
         self._stopping.wait(self._back_off.pause())
         self.election.is_failing = False
 
-    def _await_kafka(self, old_checkpoint: str | None = None) -> None:
+    def _await_kafka(self) -> None:
         """Wait until every partition that the router reads has a leader."""
         back_off = Backoff(BACK_OFF_SECONDS, 2 * BACK_OFF_SECONDS)
         check_at = 0.0
         while not self._stopping.is_set():
             try:
-                self._planner.prepare(old_checkpoint)
+                self._planner.prepare()
+                if not self._announced and (recorded := self.check_version()):
+                    self._planner.sharing = sharing_in(recorded.settings)
                 self._announcer.prepare()
                 return
-            except RouteTableError as error:
+            except TopicRejectedError:
+                raise
+            except (RouteTableError, KafkaNotReadyError) as error:
                 self.stats.enter(WAITING)
                 _log.error("waiting for Kafka at %s: %s", self.kafka, error)
             if not self._stopping.wait(back_off.pause()) and time.monotonic() >= check_at:

@@ -10,7 +10,7 @@ from pathlib import Path
 import pyarrow as pa  # type: ignore[import-untyped]
 
 from sluicemq.contracts.kafka_topics import KafkaTopics
-from sluicemq.contracts.record_format import Sharing
+from sluicemq.contracts.sharing import Sharing
 from sluicemq.formats.topics import Shape
 from sluicemq.kafka_io import Kafka
 from sluicemq.routes.kafka import RouteLog
@@ -56,8 +56,8 @@ def read_table(
     topics: KafkaTopics,
     snapshot_dir: Path,
     shapes: Collection[Shape],
-    skipped: Collection[str] = (),
-    sharing: Sharing | None = None,
+    skipped: Collection[str],
+    sharing: Sharing,
 ) -> pa.Table:
     """The rows that `mqtt_routes` would give now to a query with these options. Raises as `survey_table` does."""
     texts = [shape.text for shape in shapes]

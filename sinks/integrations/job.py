@@ -34,6 +34,7 @@ from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.kafka_io.arguments import add_kafka_options, parsed_kafka
 from sluicemq.kafka_io.clients import new_best_effort_producer
 from sluicemq.kafka_io.state_reporter import INTERVAL_SECONDS, StateReporter
+from sluicemq.kafka_io.version_check import exiting_on_other_version
 from sluicemq.telemetry.announcements import announce
 from sluicemq.telemetry.background import exiting_on_failure
 from sluicemq.telemetry.disk_reserve import FOLDER_VARIABLE, RESERVE_MIB, RESERVE_VARIABLE, DiskReserve
@@ -147,6 +148,7 @@ def _serve(settings: Settings, tables: Mapping[str, ToKafka | FromKafka]) -> Non
         lambda: [state_record.encode(statistics.record(worker, INTERVAL_SECONDS)) for statistics in stats],
     )
     with ExitStack() as stack:
+        stack.enter_context(exiting_on_other_version("job", context.kafka, context.topics))
         reporter.start()
         stack.callback(reporter.stop, _FLUSH_SECONDS)
         slots = _slot_settings(sum(table.tasks for table in tables.values()))

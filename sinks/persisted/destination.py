@@ -4,7 +4,7 @@ import functools
 import json
 import logging
 import threading
-from collections.abc import Generator, Iterable, Mapping
+from collections.abc import Callable, Generator, Iterable, Mapping
 from typing import Any, override
 
 from pyspark.sql import DataFrame
@@ -21,8 +21,8 @@ from sinks.persisted.store import StoreSettings, read_positions
 from sinks.progress import Progress
 from sluicemq.columns.offsets import before_offsets
 from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.sharing import Sharing
 from sluicemq.kafka_io import Kafka, KafkaException
-from sluicemq.kafka_io.format_watch import FormatWatch
 from sluicemq.kafka_io.offsets import Offsets
 from sluicemq.stores import Store, StoreUnavailableError
 
@@ -45,7 +45,11 @@ class PersistedDestination(Destination):
     remedy = REBUILD_REMEDY
 
     def __init__(
-        self, settings: StoreSettings, kafka: Kafka | None = None, topics: KafkaTopics | None = None
+        self,
+        settings: StoreSettings,
+        kafka: Kafka | None = None,
+        topics: KafkaTopics | None = None,
+        sharing: Callable[[], Sharing] = Sharing,
     ) -> None:
         """Open the store. Without `kafka`, a full store does not drain and its deduplication offsets are not checked.
 
@@ -64,9 +68,7 @@ class PersistedDestination(Destination):
         self._kafka = kafka
         self._topics = topics or KafkaTopics(settings.prefix)
         self._offsets = None if kafka is None else Offsets(kafka, committed=False)
-        self._format = None if kafka is None else FormatWatch(kafka, self._topics)
-        if self._format is not None:
-            self._format.start()
+        self._sharing = sharing
 
     @override
     def positions(self, partitions: Iterable[int]) -> dict[int, int | None]:
@@ -99,8 +101,6 @@ class PersistedDestination(Destination):
 
     @override
     def close(self) -> None:
-        if self._format is not None:
-            self._format.stop()
         self._store.close()
 
     def _marks_beyond_source(self) -> str | None:
@@ -176,7 +176,6 @@ class PersistedDestination(Destination):
             return {}
 
     def _work(self, known: dict[int, int | None], **options: Any) -> Work:
-        sharing = self._format.sharing() if self._format else None
         return functools.partial(
-            fold_partitions, task=FoldTask(self._settings, known, sharing=sharing, **options)
+            fold_partitions, task=FoldTask(self._settings, known, sharing=self._sharing(), **options)
         )

@@ -24,8 +24,8 @@ from sinks.persisted.look_ahead import LookAhead
 from sinks.persisted.store import StoreSettings
 from sluicemq.contracts.persisted_log import ClientChanges, PartitionFold
 from sluicemq.contracts.persisted_record import MESSAGE_BYTES, Message
-from sluicemq.contracts.record_format import Sharing
 from sluicemq.contracts.routed_record import Route
+from sluicemq.contracts.sharing import Sharing
 from sluicemq.stores import StalePositionError, Store, StoreFullError, StoreUnavailableError
 
 _log = logging.getLogger(__name__)
@@ -51,8 +51,7 @@ class FoldTask:
     """The driver's last known position of each partition."""
     finished: Mapping[int, Mapping[str, ClientChanges]] = field(default_factory=dict)
     """See `ReadAhead.finished`; empty unless the store is full."""
-    sharing: Sharing | None = None
-    """None while the cluster is not known to write format 2."""
+    sharing: Sharing = field(default_factory=Sharing)
     recent_from: Mapping[int, int | None] = field(default_factory=dict)
     """By partition, the offset from which a broadcast is `TOO_EARLY` to store. Without an entry, none is."""
 
@@ -114,7 +113,7 @@ class _Folding:
         self._counters = counters
         self._unwritten = Counters()
         self._finished = task.finished.get(partition, {})
-        self._smallest_body = task.sharing.smallest_body if task.sharing else None
+        self._smallest_body = task.sharing.smallest_body
         self._recent_from = task.recent_from.get(partition, sys.maxsize) or 0
         with self._counting_operations():
             position = store.partition_position(partition)
@@ -150,11 +149,9 @@ class _Folding:
                 counters.unreadable += 1
             elif isinstance(record, Route):
                 fold.repeats.passed(record.partition, record.offset)
-            elif isinstance(first := record[0], Message):
+            elif isinstance(record[0], Message):
                 fold.take_all(record)
                 counters.messages += len(record)
-                if first.is_listed and self._smallest_body is None:  # its writer knows that the step is taken
-                    self._smallest_body = Sharing().smallest_body
                 for listed in record if self._finished else ():
                     self._omit_if_finished(listed.client_id, listed.offset)
             else:
@@ -177,10 +174,11 @@ class _Folding:
             return True
         size = 0
         lists = set()
-        smallest = self._smallest_body or sys.maxsize
         for message in self._added():
             own = message.memory_bytes - MESSAGE_BYTES
-            size += min(own, 2 * smallest) if message.offset in lists else own  # the rest is in bodies
+            size += (
+                min(own, 2 * self._smallest_body) if message.offset in lists else own
+            )  # the rest is shared
             lists.add(message.offset)
         return size >= CHUNK_BYTES
 

@@ -220,7 +220,7 @@ class KafkaTopics(MessageTopics):
 
     @property
     def states(self) -> str:
-        """Periodic status reports of the nodes and the router: compacted."""
+        """The cluster's version and settings, and the components' periodic status reports: compacted."""
         return f"{self.prefix}.sys.state"
 
     @property
@@ -302,7 +302,11 @@ class KafkaTopics(MessageTopics):
                 1,
                 compacted | {"segment.bytes": str(1 << 20), "min.cleanable.dirty.ratio": "0.1"},
             ),
-            *self.of_coordinators(session_partitions, persisted_partitions),
+            KafkaTopic(self.inbox, session_partitions, dict(_INTAKE)),
+            # Rewritten with every uplink batch, and read whole when a partition moves.
+            KafkaTopic(self.edges, session_partitions, _MARKERS | {"segment.bytes": str(1 << 20)}),
+            self.of_attachments(persisted_partitions),
+            KafkaTopic(self.positions, 1, _MARKERS | {"segment.bytes": str(1 << 20)}),
             self.of_router(),
             self.of_clock(),
         ]
@@ -320,16 +324,6 @@ class KafkaTopics(MessageTopics):
         """The topic of `clock`; a coordinator creates it if it is missing. Three leaders outvote one wrong clock."""
         config = {"message.timestamp.type": "LogAppendTime", "retention.ms": str(_HOUR_MS)}
         return KafkaTopic(self.clock, 3, config)
-
-    def of_coordinators(self, intake_partitions: int, persisted_partitions: int) -> list[KafkaTopic]:
-        """The shared topics that release 9f661f1 did not have; a coordinator creates them if they are missing."""
-        return [
-            KafkaTopic(self.inbox, intake_partitions, dict(_INTAKE)),
-            # Rewritten with every uplink batch, and read whole when a partition moves.
-            KafkaTopic(self.edges, intake_partitions, _MARKERS | {"segment.bytes": str(1 << 20)}),
-            self.of_attachments(persisted_partitions),
-            KafkaTopic(self.positions, 1, _MARKERS | {"segment.bytes": str(1 << 20)}),
-        ]
 
     def of_attachments(self, persisted_partitions: int) -> KafkaTopic:
         """The topic of `attachments`. Its records are read at once or never."""

@@ -16,8 +16,6 @@ from sluicemq.contracts.quotas import QuotaUsage
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import ContractError, RecordError
 
-ROUTER_KEY = b"router"
-"""The active router repeats its record under this key, the only one that versions without standbys use."""
 SESSION_SINK = "sluicemq-sink"
 """The name of the sink of persistent sessions; the other sinks are optional."""
 ARCHIVE_SINK, MESSAGE_SINK, STATISTICS_SINK = "sluicemq-archive", "sluicemq-messages", "sluicemq-statistics"
@@ -176,23 +174,21 @@ class GatewayState:
     """The node that serves this edge, once it is known."""
     peak_connections: int = 0
     spool: SpoolState | None = None
-    kafka_round_trip_ms: float | None = None
-    """How long Kafka takes to answer this node; 0 before the first answer, null from an older release."""
+    kafka_round_trip_ms: float = 0.0
+    """How long Kafka takes to answer this node; 0 before the first answer."""
     settings: Mapping[str, str] | None = None
-    """Those that concern the whole cluster and are not at their defaults, by variable; null from an older release."""
+    """Those that concern the whole cluster and are not at their defaults, by variable; null from a refused edge."""
     store_id: str | None = None
     """The id of its session store at startup; empty if it has no store, null if unknown or on an edge."""
     sessions: int | None = None
-    """Those in the partitions that it owns; null from an edge or an older release."""
+    """Those in the partitions that it owns; null from an edge."""
     drain_rate: float | None = None
-    """Disconnects per second; 0 if it is not draining, null from a coordinator or an older release."""
+    """Disconnects per second; 0 if it is not draining, null from a coordinator or a refused edge."""
     quotas: tuple[QuotaUsage, ...] = ()
     """Those that are nearly full."""
     admission: AdmissionState | None = None
-    """Null from a coordinator or an older release."""
+    """Null from a coordinator."""
     most_dropped: tuple[ClientDrops, ...] = ()
-    record_format: int = 1
-    """The newest that it knows (`sluicemq.contracts.record_format`)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -266,27 +262,23 @@ class RouterState:
     routed: tuple[int, ...] = ()
     """For each partition of `tbmq.msg.all`, a lower bound of the routed offset. Coordinators report a newer one."""
     failing: tuple[FailingCheck, ...] = ()
-    router_id: str = ""
-    """Empty from a version without standbys."""
+    router_id: str = "router"
     has_stable_id: bool = False
     """Whether the id was configured. Otherwise it can change with each start."""
     is_active: bool = True
     """Whether it has the active role, or had it when it stopped."""
     takeovers: int = 0
-    paused_downlinks: tuple[str, ...] | None = None
-    """The downlinks and shared-subscription topics that are unavailable or about to be removed; None from a release
-    that ignores removals."""
+    paused_downlinks: tuple[str, ...] = ()
+    """The downlinks and shared-subscription topics that are unavailable or about to be removed."""
     dropped: Mapping[str, int] = field(default_factory=dict)
     """Messages that it has dropped since it started, by the `reason` of its metric."""
     dropped_per_s: float = 0.0
     failures_in_a_row: int = 0
     """Failures of its query or its process, since a marker last came through."""
-    record_format: int = 1
-    """The newest that it knows (`sluicemq.contracts.record_format`)."""
     disk: DiskState | None = None
     """Null if Kafka does not describe its log directories."""
     hooks: tuple[HookState, ...] | None = None
-    """In the order in which they apply; null without a hooks file, or from an older release."""
+    """In the order in which they apply; null without a hooks file."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -312,8 +304,6 @@ class SinkState:
     failures_in_a_row: int = 0
     """Failures of its query or its process, since it last completed a batch."""
     most_dropped: tuple[ClientDrops, ...] = ()
-    record_format: int = 1
-    """The newest that it knows (`sluicemq.contracts.record_format`)."""
     queue_limit: int | None = None
     """The messages that the session sink keeps for each DEVICE."""
 
@@ -357,7 +347,7 @@ def gateway_key(node: str) -> bytes:
 
 def router_key(router_id: str) -> bytes:
     """The key of a router's record."""
-    return f"{_ROUTER}{router_id}".encode() if router_id else ROUTER_KEY
+    return f"{_ROUTER}{router_id}".encode()
 
 
 def sink_key(name: str) -> bytes:
@@ -391,7 +381,7 @@ def node_of(key: bytes | None) -> str | None:
         RecordError: It names neither.
     """
     name = h.text("key", key)
-    if key == ROUTER_KEY or name.startswith(_ROUTER):
+    if name.startswith(_ROUTER):
         return None
     node = name.removeprefix(_GATEWAY)
     try:
@@ -422,7 +412,7 @@ def decode(key: bytes | None, value: bytes | None) -> ComponentState:
     node = node_of(key)
     if node is None:
         router = typed_json.load(RouterState, value, "a router's state")
-        if key != ROUTER_KEY and h.text("key", key) != _ROUTER + router.router_id:
+        if key != router_key(router.router_id):
             raise RecordError("a router's state does not match its key")
         return router
     state = typed_json.load(GatewayState, value, f"the state of {node}")
@@ -445,12 +435,8 @@ def validate_edge_state(node: str, key: bytes | None, value: bytes | None) -> No
 
 def unresponsive_after(state: ComponentState) -> float:
     """Seconds without another record after which the component is unresponsive."""
-    round_trip_ms = state.kafka_round_trip_ms if isinstance(state, GatewayState) else None
-    return state.interval_s * _INTERVALS + _GRACE_SECONDS + _ROUND_TRIPS * (round_trip_ms or 0) / 1_000
-
-
-silent_after = unresponsive_after
-"""Its name in release 9f661f1."""
+    round_trip_ms = state.kafka_round_trip_ms if isinstance(state, GatewayState) else 0.0
+    return state.interval_s * _INTERVALS + _GRACE_SECONDS + _ROUND_TRIPS * round_trip_ms / 1_000
 
 
 def percentile(ascending: tuple[float, ...], part: float) -> float:

@@ -5,6 +5,7 @@ KafkaIOError
 │   └── NoServersError    nothing names the bootstrap servers
 ├── OffsetsRewoundError   a partition ends before an offset that was already used
 ├── SettingsConflictError a setting differs from the cluster's
+├── OtherVersionError     the cluster has another version than this release
 ├── ClockConflictError    this machine's clock is far from Kafka's, and either may be wrong
 ├── KafkaAccessError      the TLS handshake, authentication or authorization failed
 └── KafkaNotReadyError    Kafka is unreachable, or a topic is missing
@@ -35,6 +36,10 @@ class PartitionsChangedError(KafkaIOError):
 
 class SettingsConflictError(KafkaIOError):
     """A binding setting differs from the cluster's."""
+
+
+class OtherVersionError(KafkaIOError):
+    """The cluster has another version than this release."""
 
 
 class ClockConflictError(KafkaIOError):

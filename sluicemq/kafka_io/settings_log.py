@@ -1,11 +1,11 @@
-"""Reads and writes what a cluster records about itself in `tbmq.sys.state`: its ordering rules and its settings."""
+"""Reads and writes what a cluster records about itself in `tbmq.sys.state`: version, ordering rules and settings."""
 
 from collections.abc import Iterable
 from contextlib import suppress
 
 from confluent_kafka import KafkaError, KafkaException
 
-from sluicemq.contracts import state_record, tenant_record
+from sluicemq.contracts import cluster_version, state_record, tenant_record
 from sluicemq.contracts.cluster_settings import KEY_PREFIX, RecordedSetting, RecordedSettings
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.ordering import RULES_KEY_PREFIX, OrderingRules
@@ -63,6 +63,15 @@ class SettingsLog:
         return self._next_offset
 
     @property
+    def version(self) -> int:
+        """The cluster's version, as of the last `read`."""
+        return cluster_version.decode(self._others.get(cluster_version.KEY))
+
+    def write_version(self, version: int = cluster_version.VERSION) -> None:
+        """State that all the cluster's data has this version. Only its creation and an upgrade may."""
+        self.append([cluster_version.encode(version)])
+
+    @property
     def rules(self) -> OrderingRules:
         """The first stored rules; empty if there are none. Final once any other shared topic exists.
 
@@ -87,19 +96,6 @@ class SettingsLog:
                 found.append(state_record.decode(key, value))
         return found
 
-    def reports_under(self, key: bytes) -> list[ComponentState]:
-        """As of the last `read`, the last report of each process that has recently used a key."""
-        found = {}
-        try:
-            for record in RangeReader(self.kafka).records(self.topics.states, 0, 0, self._next_offset):
-                if record.key() == key:
-                    with suppress(RecordError):
-                        state = state_record.decode(key, record.value())
-                        found[state.started_at_ms] = state
-        except KafkaException as error:
-            raise self._failure("Read", error.args[0]) from None
-        return list(found.values())
-
     def propose(self, proposals: Iterable[RecordedSetting | OrderingRules]) -> None:
         """Append records durably. A concurrent writer's may precede them: `read` tells which count."""
         self.append([proposal.encode() for proposal in proposals])
@@ -114,7 +110,7 @@ class SettingsLog:
             raise self._failure("Write", error.args[0]) from None
 
     def _failure(self, operation: str, error: KafkaError) -> KafkaIOError:
-        what = f"the cluster's settings and ordering rules in {self.topics.states}"
+        what = f"the cluster's version, settings and ordering rules in {self.topics.states}"
         problem = f"Cannot {operation.lower()} {what} ({error.str()})"
         if error.code() in (KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.CLUSTER_AUTHORIZATION_FAILED):
             return KafkaAccessError(f"{problem}: grant this user {operation} on that topic")

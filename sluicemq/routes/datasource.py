@@ -18,8 +18,8 @@ from pyspark.sql.datasource import DataSource, DataSourceReader, DataSourceStrea
 from pyspark.sql.types import StructType
 
 from sluicemq.contracts.kafka_topics import KafkaTopics
-from sluicemq.contracts.record_format import Sharing
 from sluicemq.contracts.route_table import ROUTES_TABLE_DDL
+from sluicemq.contracts.sharing import Sharing
 from sluicemq.formats.message_table import CHANGES_TABLE_DDL, SUBSCRIPTIONS_TABLE_DDL
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.formats.positions import EARLIEST, LATEST, LogPosition
@@ -64,7 +64,7 @@ class MqttRoutes(DataSource):
         snapshot_dir: The local snapshot directory; by default under the system's temporary directory.
         shapes: The shapes that the query matches, joined by `;`; by default all.
         skipped: Kafka topics, joined by spaces, whose routes stay even if they are missing.
-        lists: Groups persistent DEVICEs as the router does (contracts.record_format.Sharing); `{}` has the defaults.
+        lists: Groups persistent DEVICEs as the router does (sluicemq.contracts.sharing); `{}` has the defaults.
         as_of: Fixes the table at a log position (sluicemq.formats.positions) instead of reading it live.
         assume: What-if changes (sluicemq.routes.assumptions).
         incomplete: `allow` accepts a past table that compaction may have left incomplete, instead of failing.

@@ -16,8 +16,8 @@ import pyarrow.compute as pc  # type: ignore[import-untyped]
 
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.probe_record import PROBE_KIND
-from sluicemq.contracts.record_format import Sharing
 from sluicemq.contracts.route_table import DEVICE
+from sluicemq.contracts.sharing import Sharing
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.kafka_config.timeouts import round_trip
 from sluicemq.kafka_io import Kafka
@@ -87,7 +87,7 @@ class RoutePartition:
             shapes: The plan's shapes as text, or None for all. The reported version stops at the first row with
                 another shape.
             skipped: Kafka topics that the query never writes to. Their routes stay even if they are missing.
-            sharing: Groups a filter's persistent DEVICEs into lists of recipients.
+            sharing: Groups a filter's persistent DEVICEs into lists of recipients. None gives each its row.
         """
         source = self._source()
         now = self._read(source)
@@ -109,10 +109,8 @@ class RoutePartition:
                 rows = rows.filter(pc.invert(is_listed))
             if rows.num_rows:
                 yield self._rows(rows, version)
-        if any(listed):
-            lists = RecipientLists(
-                RouteLog(self.bootstrap, self.topics.persisted).partitions(), lambda: sharing
-            )
+        if sharing and any(listed):
+            lists = RecipientLists(RouteLog(self.bootstrap, self.topics.persisted).partitions(), sharing)
             for batch in _grouped(pa.Table.from_batches(listed), lists).to_batches(_LISTS_PER_BATCH):
                 yield self._rows(batch, version)
 

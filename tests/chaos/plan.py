@@ -7,7 +7,7 @@ from random import Random
 
 from edge.mqtt.protocol import ProtocolVersion
 from sluicemq.contracts.partitioner import partition_of
-from sluicemq.contracts.record_format import Sharing
+from sluicemq.contracts.sharing import Sharing
 from sluicemq.formats.system_topics import PRESENCE
 from sluicemq.formats.topics import parse_share
 from tests.chaos.history import Limits, Node

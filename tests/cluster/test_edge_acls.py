@@ -22,6 +22,7 @@ from sluicemq.kafka_io.admin.acls import missing_topic_acls
 from sluicemq.kafka_io.clients import new_admin, new_producer
 from sluicemq.kafka_io.preflight import check_access
 from sluicemq.kafka_io.role_topics import create_edge_topics
+from sluicemq.kafka_io.settings_log import SettingsLog
 from sluicemq.kafka_io.topics import create_topics
 from tests.edge.gateway.delivery.applications.test_on_kafka import TOPIC, application
 from tests.edge.gateway.delivery.devices.client import message_headers
@@ -40,6 +41,7 @@ NODE = "site1"
 def cluster(secured_cluster, unique):
     topics = KafkaTopics(unique("acls"))
     create_topics(secured_cluster.connection, topics.shared(1, 1, 1, 1, 1, 1), replication=3)
+    SettingsLog(secured_cluster.connection, topics).write_version()
     return Cluster(secured_cluster.bootstrap, topics)
 
 

@@ -15,6 +15,7 @@ from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.kafka_io import NewTopic
 from sluicemq.kafka_io.clients import new_admin, new_producer
 from sluicemq.kafka_io.groups.members import GroupDescriber
+from sluicemq.kafka_io.settings_log import SettingsLog
 from sluicemq.kafka_io.topics import create_topics
 from sluicemq.kafka_io.transactions import fencing_producer
 from tests.coordinator.sessions.test_cluster import join
@@ -30,6 +31,7 @@ class Deployment:
         self.brokers, self.topics, self.stack = brokers, topics, stack
         self.kafka, self.members, self.written = brokers.connection, Members(), 0
         create_topics(self.kafka, topics.shared(1, 1, 2, 1, 1, 1), replication=3)
+        SettingsLog(self.kafka, topics).write_version()
         self._producer = new_producer(self.kafka)
 
     async def start(self, *nodes):

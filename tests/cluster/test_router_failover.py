@@ -16,6 +16,7 @@ from sluicemq.contracts.probe_record import is_answer
 from sluicemq.contracts.publish_record import PublishRecord, encode_headers
 from sluicemq.contracts.routed_record import decode_route
 from sluicemq.kafka_io.clients import new_admin, new_consumer, new_producer
+from sluicemq.kafka_io.settings_log import SettingsLog
 from sluicemq.routes.errors import RouteTableError
 from tests.job_process import job_process
 from tests.spark_session import submit_environment
@@ -88,6 +89,7 @@ def create_topics(kafka):
     wanted.append(NewTopic(APPLICATION, 1, replica_assignment=[[FROZEN]]))
     for created in admin.create_topics(wanted, request_timeout=60).values():
         created.result()
+    SettingsLog(kafka, TOPICS).write_version()
 
 
 def stored(router_log):

@@ -15,7 +15,7 @@ PAGES = sorted(
     for folder in (".", "docs/**", "notebooks", "bench", "deploy")
     for page in ROOT.glob(f"{folder}/*.md")
 )
-HISTORY = (ROOT / "CHANGELOG.md", ROOT / "docs/upgrading.md", ROOT / "docs/development/older-upgrades.md")
+HISTORY = (ROOT / "CHANGELOG.md", ROOT / "docs/upgrading.md")
 
 pytestmark = pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 
@@ -54,7 +54,7 @@ def test_cited_commands_exist(page, commands):
             assert subcommand in commands[name].commands
 
 
-def test_only_the_changelog_and_the_upgrade_pages_name_earlier_releases(page, earlier_releases):
+def test_only_the_changelog_and_the_upgrade_page_name_earlier_releases(page, earlier_releases):
     text = page.read_text("utf-8")
     # Not within an address such as 192.0.2.0.
     named = {name for name in earlier_releases if re.search(rf"(?<![\d.]){re.escape(name)}", text)}

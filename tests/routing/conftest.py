@@ -7,6 +7,7 @@ import pytest
 from pyspark.sql import SparkSession
 
 from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io.settings_log import SettingsLog
 from sluicemq.routes.sources import register_sources
 from tests.conftest import LiveKafka
 from tests.routing.broker import Broker
@@ -32,6 +33,7 @@ def broker(kafka: LiveKafka, topics: KafkaTopics) -> Broker:
     """The live broker with this test's shared topics."""
     found = Broker(kafka.bootstrap, topics)
     found.create(*topics.shared(publish_partitions=2, subscription_partitions=2))
+    SettingsLog(kafka.bootstrap, topics).write_version()
     return found
 
 

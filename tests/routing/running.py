@@ -48,7 +48,6 @@ def running_router(
     """Run a router until the block ends; its files are kept in `place`."""
     settings = Settings(
         broker.bootstrap,
-        str(place / "checkpoint"),
         trigger,
         batch_seconds,
         broker.topics,
@@ -65,7 +64,6 @@ def running_router(
         kafka=settings.kafka,
         topics=settings.topics,
         snapshot_dir=settings.snapshot_dir,
-        checkpoint=settings.checkpoint,
         rollover_seconds=settings.rollover_seconds,
         scratch=place / "scratch",
         hooks=hooks,

@@ -48,17 +48,17 @@ def test_credentials_without_a_file_are_not_silently_dropped():
 
 
 def test_the_flag_reaches_sparks_source_and_sink(config):
-    settings = job.parse_arguments(["--kafka-config", str(config), "--checkpoint", "unused"])
+    settings = job.parse_arguments(["--kafka-config", str(config)])
     for options in (source_options(settings.kafka, settings.topics), sink_options(settings.kafka)):
         assert PASSWORD in options["kafka.sasl.jaas.config"]
 
 
-@pytest.mark.parametrize(("main", "option"), [(job.main, "--checkpoint"), (replay_job.main, "--explain")])
+@pytest.mark.parametrize(("main", "option"), [(job.main, "--router-id"), (replay_job.main, "--explain")])
 def test_a_rejected_job_exits_before_it_starts_spark(config, monkeypatch, capsys, main, option):
     def reject(kafka, **_):
         raise KafkaAccessError(f"wrong password for {kafka.login.username}")
 
-    monkeypatch.setattr("routing.access.check_access", reject)
+    monkeypatch.setattr("sluicemq.kafka_io.version_check.check_access", reject)
     monkeypatch.setattr(replay_job, "check_access", reject)
     monkeypatch.setattr(job, "configure_logs", lambda *_, **__: None)
     for module in (job, replay_job):

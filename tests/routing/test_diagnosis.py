@@ -11,6 +11,7 @@ from admin.cluster.states import StateReader
 from admin.stack.heaps import router_heap
 from routing.job import ACTIVE
 from sluicemq.contracts.record_sizes import LARGEST_PACKET_BYTES, LARGEST_RECORD_BYTES, sized_for
+from sluicemq.kafka_io.settings_log import SettingsLog
 from tests.job_process import job_process, wait_until_started
 from tests.routing.broker import Broker
 from tests.spark_session import submit_environment
@@ -24,6 +25,7 @@ def broker(kafka, topics):
     broker.create(
         *(sized_for(topic, LARGEST_PACKET_BYTES) for topic in [*topics.shared(4, 2), *topics.of_node("n1")])
     )
+    SettingsLog(kafka.bootstrap, topics).write_version()
     broker.producer = Producer(
         {"bootstrap.servers": kafka.bootstrap, "message.max.bytes": LARGEST_RECORD_BYTES}
     )

@@ -63,7 +63,7 @@ def test_drops_are_reported_while_a_real_time_batch_runs(spark, broker, tmp_path
         checkpoint=tmp_path / "generation",
         survey=Survey(frozenset(), frozenset([gone]), routes),
     )
-    settings = job.Settings(broker.bootstrap, None, "realtime", 5, broker.topics, tmp_path)
+    settings = job.Settings(broker.bootstrap, "realtime", 5, broker.topics, tmp_path)
     reports = ReportLog(broker.bootstrap, broker.topics.of_drops()).prepare()
     query = job.prepare_query(spark, settings, plan, keep=reported_to(reports)).start()
     try:

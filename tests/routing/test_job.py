@@ -131,9 +131,9 @@ def test_a_slow_kafka_causes_no_takeover_and_no_restart(broker, tmp_path):
     ("arguments", "sentence"),
     [
         (["--kafka", "k:1", "--router-id", "a b"], "use 1 to 100 letters"),
-        (["--kafka", "k:1", "--checkpoint", "c", "--batch-seconds", "0"], "--batch-seconds"),
-        (["--kafka", "k:1", "--checkpoint", "c", "--topic-prefix", "a b"], "prefix"),
-        (["--kafka", "k:1", "--checkpoint", "c", "--trigger", "often"], "available-now"),
+        (["--kafka", "k:1", "--batch-seconds", "0"], "--batch-seconds"),
+        (["--kafka", "k:1", "--topic-prefix", "a b"], "prefix"),
+        (["--kafka", "k:1", "--trigger", "often"], "available-now"),
     ],
 )
 def test_invalid_arguments_are_rejected(

@@ -12,9 +12,9 @@ from sluicemq.contracts.partitioner import partition_of
 from sluicemq.contracts.persisted_record import clients_of
 from sluicemq.contracts.probe_record import encode_application_headers, encode_persisted_headers
 from sluicemq.contracts.publish_record import QOS_HEADERS, RouteHit, decode_routes, routes_header
-from sluicemq.contracts.record_format import Sharing
 from sluicemq.contracts.route_table import APP, DEVICE, NODE, NODE0, routes_of, takes
 from sluicemq.contracts.routed_record import decode_route
+from sluicemq.contracts.sharing import Sharing
 from sluicemq.contracts.subscription_record import SubscriptionRecord
 from sluicemq.formats.topics import matches
 from sluicemq.kafka_config.source import source_options

@@ -14,9 +14,9 @@ from sluicemq.contracts.hooked_record import PASSED_PREFIX, encode_review, is_tr
 from sluicemq.contracts.kafka_topics import KafkaTopics, subscription_partition
 from sluicemq.contracts.probe_record import PROBE_KIND
 from sluicemq.contracts.publish_record import PublishRecord, RouteHit
-from sluicemq.contracts.record_format import Sharing
 from sluicemq.contracts.retained_record import RetainedRecord, subscriptions_header
 from sluicemq.contracts.route_table import APP, APPSHARE, DEVICE, NODE, NODE0, SHARE
+from sluicemq.contracts.sharing import Sharing
 from sluicemq.contracts.subscription_record import (
     APPLICATION_KIND,
     DEVICE_KIND,
@@ -100,7 +100,7 @@ def tables(monkeypatch, tmp_path):
     """A function from a seed to the real table's rows and the simulation's table."""
 
     def read(seed):
-        log, lists = SubscriptionLog(seed), RecipientLists(PARTITIONS, lambda: SHARING)
+        log, lists = SubscriptionLog(seed), RecipientLists(PARTITIONS, SHARING)
         monkeypatch.setattr("sluicemq.routes.partition.RouteLog", lambda *_: log)
         real_rows, routes = [], []
         for number, subscriptions in enumerate(log.subscriptions):

@@ -29,7 +29,7 @@ def test_a_real_time_task_follows_the_driver(spark, broker, tmp_path):
     broker.subscribe("c1", "a", "n1")
     broker.write(b"a", b"first", [], 0)
     broker.flush()
-    settings = Settings(broker.bootstrap, None, "realtime", 5, broker.topics, tmp_path)
+    settings = Settings(broker.bootstrap, "realtime", 5, broker.topics, tmp_path)
     starts = {0: 0, 1: 0}
     plan = QueryPlan(generation=Generation(2, starts), source_ends=starts, checkpoint=tmp_path / "generation")
     prepared = prepare_query(spark, settings, plan)

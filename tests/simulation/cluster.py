@@ -16,8 +16,7 @@ from coordinator.config import CoordinatorConfig
 from edge.gateway.settings.config import GatewayConfig
 from sluicemq.contracts.consumer_groups import intake_group
 from sluicemq.contracts.kafka_topics import KafkaTopics
-from sluicemq.contracts.record_format import NEWEST_FORMAT, Sharing, newest_format
-from sluicemq.kafka_io.agreement import Agreement
+from sluicemq.contracts.sharing import Sharing
 from sluicemq.kafka_io.settings_log import SettingsLog
 from sluicemq.kafka_io.topics import create_topics
 from sluicemq.telemetry.node import status_reporter
@@ -50,7 +49,6 @@ class Layout:
     settings: dict[str, Any] = field(default_factory=dict)
     """Of every node, by the names of `GatewayConfig`."""
     node_settings: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
-    record_format: int = NEWEST_FORMAT
     sharing: Sharing = field(default_factory=Sharing)
     stored_limit: int = 10_000
     sink_seconds: float = 5.0
@@ -105,9 +103,9 @@ class Cluster:
     def start(self):
         """Create the topics, start everything, and wait until it is ready."""
         create_topics(KAFKA, self.topics.shared(*[self.layout.partitions] * 6), replication=1)
-        # Each format after the first has one setting.
-        for setting in newest_format("the simulation", self.layout.sharing)[: self.layout.record_format - 1]:
-            Agreement(SettingsLog(KAFKA, self.topics).read()).change(setting)
+        settings = SettingsLog(KAFKA, self.topics)
+        settings.write_version()
+        settings.propose([self.layout.sharing.recorded_by("the simulation")])
         for name in self.components:
             self.launch(name)
         for name in self.components:

@@ -14,7 +14,6 @@ from admin.cluster.states import ALIVE
 from coordinator.fencing import node_transactional_id
 from edge.client import Client, ConnectionLostError
 from edge.mqtt.packets import Connect, Subscription
-from sluicemq.contracts.record_format import NEWEST_FORMAT
 from sluicemq.contracts.state_record import GatewayState
 from sluicemq.contracts.trace_record import TraceSwitch, encode_switch
 from sluicemq.contracts.wall_clock import epoch_ms
@@ -449,9 +448,7 @@ async def presence_watchers(stage, random):
 async def inquiries(stage, random):
     """An operator traces clients, and asks any node about them, whatever state they are in."""
     context, topics = stage.context, stage.cluster.topics
-    reports = [
-        GatewayState(name, 0, 5.0, "", 0, record_format=NEWEST_FORMAT) for name in context.history.nodes
-    ]
+    reports = [GatewayState(name, 0, 5.0, "", 0) for name in context.history.nodes]
     running = SimpleNamespace(
         gateways=lambda: [(state, SimpleNamespace(liveness=ALIVE)) for state in reports]
     )

@@ -8,17 +8,18 @@ from routing.hooks.configuration import read_configuration
 from sluicemq.contracts import subscription_record, typed_json
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.router_record import CLAIMS, KEY, POSITIONS, PositionRecord
+from sluicemq.contracts.sharing import sharing_in
 from sluicemq.formats.errors import RecordError
 from sluicemq.kafka_config.errors import KafkaNotReadyError
 from sluicemq.kafka_io import KafkaException, TopicPartition
 from sluicemq.kafka_io.batches import last_per_key, poll_batch
 from sluicemq.kafka_io.clients import new_consumer, new_producer
 from sluicemq.kafka_io.drain_barrier import DrainBarrier
-from sluicemq.kafka_io.format_watch import FormatWatch
 from sluicemq.kafka_io.offsets import Offsets
 from sluicemq.kafka_io.ranges import RangeReader
 from sluicemq.kafka_io.recipient_lists import RecipientLists
 from sluicemq.kafka_io.transformations import announce_transformations, create_hooked_topic
+from sluicemq.kafka_io.version_check import check_version
 from sluicemq.kafka_io.writing import driver_writer
 from tests.simulation.hooks import Hooks
 from tests.simulation.kafka.broker import broker
@@ -74,14 +75,14 @@ class Router:
         self._has_announced = False
         self._kafka, self._topics, self.rollover_seconds = kafka, KafkaTopics(), rollover_seconds
         self._offsets, self._ranges = Offsets(kafka, committed=False), RangeReader(kafka)
-        self._format = FormatWatch(kafka, self._topics)
+        self._sharing = None
         self._subscriptions, self._read_to = {}, {}
         self._current = None
 
     def run(self, ready):
-        self._format.start()
         while True:
             with suppress(KafkaException, KafkaNotReadyError):
+                self._sharing = self._sharing or sharing_in(check_version(self._kafka, self._topics).settings)
                 self._announce()
                 self._current = self._start(self._stored_position())
                 ready()
@@ -126,7 +127,7 @@ class Router:
 
     def _read_table(self):
         topic, routes = self._topics.subscriptions, []
-        lists = RecipientLists(self._offsets.partition_count(self._topics.persisted), self._format.sharing)
+        lists = RecipientLists(self._offsets.partition_count(self._topics.persisted), self._sharing)
         ends = self._offsets.ends(topic)
         for number, end in ends.items():
             subscriptions = self._subscriptions.setdefault(number, {})

@@ -6,7 +6,7 @@ Most things are left out of most seeds. Those that remain then meet often, which
 from dataclasses import dataclass, replace
 from random import Random
 
-from sluicemq.contracts.record_format import Sharing
+from sluicemq.contracts.sharing import Sharing
 from tests.chaos.history import Limits
 from tests.chaos.plan import SHARING, ClientPlan
 from tests.simulation import limits
@@ -136,14 +136,13 @@ def _layout(random, features, queues):
         "batch_delay": random.choice((0.0, 0.012, 0.1)),
     }
     partitions = random.choice((1, 2, 2, 4))
-    record_format, sharing = random.choice(((3, SHARING), (2, SHARING), (3, Sharing()), (1, Sharing())))
+    sharing = random.choice((SHARING, SHARING, Sharing(), Sharing()))
     layout = Layout(
         gateways,
         edges + ("spool" in features),
         coordinators,
         partitions=partitions,
         settings=settings,
-        record_format=record_format,
         sharing=sharing,
         stored_limit=queues.stored,
         sink_seconds=random.choice((0.5, 2.0, 5.0)),

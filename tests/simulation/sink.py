@@ -8,10 +8,12 @@ import pyarrow as pa
 from sinks.persisted.folding import FoldTask, fold_partitions
 from sinks.persisted.store import StoreSettings
 from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.sharing import sharing_in
+from sluicemq.kafka_config.errors import KafkaNotReadyError
 from sluicemq.kafka_io import KafkaException
-from sluicemq.kafka_io.format_watch import FormatWatch
 from sluicemq.kafka_io.offsets import Offsets
 from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.version_check import check_version
 from sluicemq.stores import Limits
 from tests.simulation import store
 from tests.sinks.persisted.rows import SCHEMA
@@ -26,11 +28,15 @@ class Sink:
             StoreSettings(store.URL, limits=Limits(messages=limit)),
         )
         self._offsets, self._ranges = Offsets(kafka), RangeReader(kafka)
-        self._format = FormatWatch(kafka, topics)
+        self._kafka, self._topics, self._sharing = kafka, topics, None
         self._positions = {}
 
     def run(self, ready):
-        self._format.start()
+        while self._sharing is None:
+            try:
+                self._sharing = sharing_in(check_version(self._kafka, self._topics).settings)
+            except KafkaNotReadyError:
+                time.sleep(self._interval)
         ready()
         while True:
             time.sleep(self._interval)
@@ -42,7 +48,7 @@ class Sink:
         """After a failure the position stays, and the next batch tries again."""
         records = list(self._ranges.records(self._topic, partition, self._positions.get(partition) or 0, end))
         if records:
-            task = FoldTask(self._settings, self._positions, sharing=self._format.sharing())
+            task = FoldTask(self._settings, self._positions, sharing=self._sharing)
             [outcome] = fold_partitions(iter([_as_rows(records)]), task)
             self._positions[partition] = outcome["next_offset"][0].as_py()
 

@@ -42,7 +42,7 @@ def session(monkeypatch):
     monkeypatch.setattr(running, "SparkSession", session)
     monkeypatch.setattr(running, "forwarding_sigterm", MagicMock())
     monkeypatch.setattr(running, "configure_logs", MagicMock())
-    monkeypatch.setattr(running, "check_access", MagicMock())
+    monkeypatch.setattr(running, "check_cluster", MagicMock())
     return session
 
 
@@ -114,10 +114,10 @@ def test_a_startup_that_hangs_is_reported(cluster, monkeypatch):
 
 
 def test_denied_access_ends_the_job_before_spark_starts(cluster, session, capsys):
-    running.check_access.side_effect = KafkaAccessError("wrong password")
+    running.check_cluster.side_effect = KafkaAccessError("wrong password")
     assert job.main(["--kafka", cluster.bootstrap, "--store", "unused"]) == 1
     assert capsys.readouterr().err == "The sink has not started: wrong password\n"
-    assert running.check_access.call_args.kwargs == {"read": {TOPICS.persisted}, "write": {TOPICS.states}}
+    assert running.check_cluster.call_args.kwargs == {"read": {TOPICS.persisted}, "write": [TOPICS.states]}
     assert not session.builder.appName.called
 
 

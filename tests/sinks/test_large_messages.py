@@ -15,6 +15,7 @@ from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.publish_record import PublishRecord, encode_headers
 from sluicemq.contracts.record_sizes import LARGEST_PACKET_BYTES, LARGEST_RECORD_BYTES, sized_for
 from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.kafka_io.settings_log import SettingsLog
 from tests.routing.broker import Broker
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
@@ -28,6 +29,7 @@ def broker(kafka, unique):
     broker = Broker(kafka.bootstrap, KafkaTopics(unique("t")))
     topics = [sized_for(topic, LARGEST_PACKET_BYTES) for topic in broker.topics.shared(4, 1)]
     broker.create(*topics)
+    SettingsLog(kafka.bootstrap, broker.topics).write_version()
     broker.producer = Producer(
         {"bootstrap.servers": kafka.bootstrap, "message.max.bytes": LARGEST_RECORD_BYTES}
     )

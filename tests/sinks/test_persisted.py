@@ -19,7 +19,7 @@ from sinks.persisted.destination import PersistedDestination
 from sinks.persisted.store import StoreSettings
 from sluicemq.contracts.kafka_topics import KafkaTopic
 from sluicemq.contracts.persisted_record import clients_of
-from sluicemq.contracts.record_format import Sharing
+from sluicemq.contracts.sharing import Sharing
 from sluicemq.kafka_io.recipient_lists import RecipientLists
 from sluicemq.kafka_io.topics import delete_records
 from sluicemq.stores import Limits, Store
@@ -353,7 +353,9 @@ def test_deduplication_offsets_beyond_the_source_are_reported(log, tmp_path):
 
 @long_on_sqlite
 def test_a_broadcast_waits_for_acknowledgements_beyond_its_batch(spark, log, settings, store, monkeypatch):
-    target = next(RecipientLists(log.partitions, Sharing).targets([f"d{number}" for number in range(4_000)]))
+    target = next(
+        RecipientLists(log.partitions, Sharing()).targets([f"d{number}" for number in range(4_000)])
+    )
     offset, (offline, *online) = log.message(target, bytes(5_000)), clients_of(target)
 
     def read_later(*arguments):

@@ -52,7 +52,7 @@ def _routers(view: View) -> Listing:
         "routers",
         unpaged(view, "/routers", "router_id"),
         (
-            Column("Router", lambda row: row["router_id"] or "unnamed"),
+            Column("Router", lambda row: row["router_id"]),
             Column("State", _instance_state),
             Column("Takeovers", lambda row: f"{row['takeovers']:,}", number=True),
             Column("Version", lambda row: row["version"]),
@@ -66,7 +66,7 @@ def _routers(view: View) -> Listing:
 
 
 def _is_retired(row: Row) -> bool:
-    return bool(row["router_id"]) and row["state"] in ("silent", "stopped", "failed")
+    return row["state"] in ("silent", "stopped", "failed")
 
 
 def _instance_state(row: Row) -> Cell:

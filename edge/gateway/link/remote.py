@@ -9,10 +9,11 @@ from typing import Any, get_args, override
 from edge.gateway.link.downlinks import Downlinks
 from edge.gateway.link.lease_doubt import LeaseDoubt
 from edge.gateway.link.uplink import UplinkWriter
+from sluicemq.contracts.cluster_version import VERSION
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.link import messages
 from sluicemq.contracts.link.envelope import Envelope, read_envelope
-from sluicemq.contracts.link.leases import Committed, LeaseExpired, Serving
+from sluicemq.contracts.link.leases import Committed, LeaseExpired, OtherVersion, Serving
 from sluicemq.contracts.link.messages import CoordinatorChanged, Event, Query, Request
 from sluicemq.contracts.link.port import Done, InboundMessage, Link, Log
 from sluicemq.kafka_io import Message
@@ -106,13 +107,14 @@ class RemoteLink(Link):
 
     def _handle(self, envelope: Envelope, value: bytes | None) -> None:
         is_serving = envelope.kind == Serving.__name__
+        is_refusal = envelope.kind == OtherVersion.__name__
         if envelope.boot != self._incarnation:
-            if is_serving and self.served.is_set():
+            if (is_serving or is_refusal) and self.served.is_set():
                 self._notify(Superseded())
+        elif is_refusal:
+            self._notify(messages.decode(OtherVersion, value))
         elif is_serving and envelope.epoch != self._epoch:
-            serving = messages.decode(Serving, value)
-            logger.info("Coordinator %s serves this edge", serving.coordinator)
-            self._begin_epoch(envelope.epoch)
+            self._meet(messages.decode(Serving, value), envelope.epoch)
         elif envelope.epoch != self._epoch and envelope.kind != LeaseExpired.__name__:
             return  # from a coordinator that has been replaced
         elif (asked := self._queries.pop(envelope.sequence, None)) is not None:
@@ -120,6 +122,13 @@ class RemoteLink(Link):
             answered(messages.decode(_answer_type(type(query)), value))
         elif (kind := self._kinds.get(envelope.kind)) is not None:
             self._notify(messages.decode(kind, value))
+
+    def _meet(self, serving: Serving, epoch: int) -> None:
+        if serving.version == VERSION:
+            logger.info("Coordinator %s serves this edge", serving.coordinator)
+            self._begin_epoch(epoch)
+        else:  # without its epoch, all that it sends is dropped
+            self._notify(OtherVersion(serving.version))
 
     def _begin_epoch(self, epoch: int) -> None:
         self._epoch = epoch

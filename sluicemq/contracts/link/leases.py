@@ -4,17 +4,23 @@ from typing import Annotated
 
 import msgspec
 
+from sluicemq.contracts.cluster_version import UNNUMBERED
 from sluicemq.contracts.link.envelope import SpoolPosition
 from sluicemq.contracts.link.messages import Event, Query, Request
 from sluicemq.contracts.link.monitoring import CoordinatorStatus
 from sluicemq.contracts.link.port import BEST_EFFORT, Result
 from sluicemq.formats.errors import RecordError
 
+LONGEST_HEARTBEAT_SECONDS = 10.0
+"""Between heartbeats, however long the lease is, because they also show the link's health."""
+
 
 class Join(Request, frozen=True):
     """The first record of an incarnation. It supersedes any earlier incarnation of the node."""
 
     lease_ms: Annotated[int, msgspec.Meta(ge=1_000, le=86_400_000)]
+    version: int = UNNUMBERED
+    """The edge's (`sluicemq.contracts.cluster_version`). Every later version must be able to read this far."""
 
 
 class Leave(Request, frozen=True):
@@ -32,6 +38,18 @@ class Serving(Event, frozen=True):
     """A coordinator has begun to serve the edge; the envelope has the new epoch."""
 
     coordinator: str
+    version: int = UNNUMBERED
+    """The cluster's. A coordinator before version 4 serves any edge, so the edge has to compare too."""
+
+
+class OtherVersion(Event, frozen=True):
+    """The answer to `Join` and to each `Heartbeat` of an edge that has another version than the cluster.
+
+    The edge gets no lease and nothing else. One before version 4 ignores it, and goes on waiting and spooling.
+    """
+
+    version: int
+    """The cluster's."""
 
 
 class ClusterInfo(Event, frozen=True):
@@ -115,6 +133,8 @@ class EdgeRecord(msgspec.Struct):
     """Connections that have lost their session, until the edge confirms their end."""
     streams: dict[str, int] = {}
     """The last sequence number of each recent spool stream, oldest stream first. It outlives incarnations."""
+    refused_version: int | None = None
+    """The incarnation's version, if it got no lease because of that."""
 
 
 def encode_edge(record: EdgeRecord) -> bytes:

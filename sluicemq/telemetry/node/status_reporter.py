@@ -12,7 +12,6 @@ from sluicemq.contracts import historical_record, state_record
 from sluicemq.contracts.client_drops import MAX_LISTED
 from sluicemq.contracts.historical_record import HistoricalRecord
 from sluicemq.contracts.link.port import InboundMessage, Log
-from sluicemq.contracts.record_format import NEWEST_FORMAT
 from sluicemq.contracts.state_record import EDGE, FailingCheck, GatewayState, Rates, failing_checks
 from sluicemq.contracts.wall_clock import epoch_ms, machine_ms
 from sluicemq.telemetry.counters import Counters, dropped
@@ -126,7 +125,6 @@ class StatusReporter:
             now_ms,
             installed_version(),
             role=role,
-            record_format=NEWEST_FORMAT,
         )
         self._meter = RateMeter(indicators.counters)
         self._health = ComponentHealth(indicators.components)

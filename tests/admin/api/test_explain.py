@@ -35,7 +35,7 @@ def test_a_node_that_cannot_be_asked_is_named(ask):
     explanation = ask()
     assert (explanation["outcome"], explanation["cause"]) == ("yes", "subscribed")
     assert explanation["notes"] == [
-        "The client's access rules and window were not checked: its node gw1 runs an older release."
+        "The client's access rules and window were not checked: its node gw1 has not answered."
     ]
 
 

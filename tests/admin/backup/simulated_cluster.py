@@ -31,7 +31,6 @@ from sluicemq.contracts.partitioner import partition_of
 from sluicemq.contracts.persisted_log import ClearedMessages, PartitionFold, is_shared
 from sluicemq.contracts.persisted_record import EventKind
 from sluicemq.contracts.publish_record import PublishRecord, encode_headers
-from sluicemq.contracts.record_format import Sharing
 from sluicemq.contracts.session_event import (
     APPLICATION,
     NEVER,
@@ -45,6 +44,7 @@ from sluicemq.contracts.session_event import (
 )
 from sluicemq.contracts.session_subscriptions import record_of
 from sluicemq.contracts.share_strategies import Strategies
+from sluicemq.contracts.sharing import Sharing
 from sluicemq.contracts.will_record import Will
 from sluicemq.kafka_io.recipient_lists import RecipientLists
 from sluicemq.stores.sql_limit import QueueLimit
@@ -55,7 +55,7 @@ DEVICES, APPLICATIONS, LAMP, DASHBOARD = RECEIVERS = "$share/devices/t", "$share
 SHARED_TOPIC = TOPICS.application_share("t")
 PARTITIONS = 2
 STEP_MS = 10
-LISTS = RecipientLists(PARTITIONS, lambda: Sharing(2, 3))
+LISTS = RecipientLists(PARTITIONS, Sharing(2, 3))
 
 
 def headers_at(qos):

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from types import SimpleNamespace
 from typing import Any, cast
 
+from admin.clients.errors import ClusterTimeoutError
 from admin.cluster.cluster import ClusterSettings, ObservedCluster
 from admin.cluster.dead_letters import DeadLetter, DeadLetters
 from admin.cluster.kafka import Group, KafkaObserver
@@ -186,6 +187,10 @@ class FakeDeadLetters(DeadLetters):
         self._resent += [record.id for record in batch]
 
 
+def _unanswered(who, *_):
+    raise ClusterTimeoutError(f"{who} has not answered")
+
+
 class FakeParts:
     """The observed cluster and its fakes."""
 
@@ -198,6 +203,7 @@ class FakeParts:
         self.cluster = ObservedCluster(
             ClusterSettings("fake:1", sinks=sinks or SinkUrls()), self.states, self.kafka
         )
+        self.cluster.questions._ask = _unanswered
         self.resent = []
         self.cluster.dead_letters = lambda name: FakeDeadLetters(name, self.resent)
 

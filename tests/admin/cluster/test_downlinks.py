@@ -82,10 +82,8 @@ def test_a_node_that_starts_meanwhile_keeps_its_topics(remove, events):
     assert events == ["pause", "wait", "wait", "release"]
 
 
-@pytest.mark.parametrize(("routers", "seconds"), [([], 120), ([ACTIVE], 120), ([WRITING], 0)])
-def test_an_absent_earlier_or_stuck_router_does_not_prevent_it(
-    remove, events, monkeypatch, caplog, routers, seconds
-):
+@pytest.mark.parametrize(("routers", "seconds"), [([], 120), ([WRITING], 0)])
+def test_an_absent_or_stuck_router_does_not_prevent_it(remove, events, monkeypatch, caplog, routers, seconds):
     monkeypatch.setattr(downlinks, "WAIT_SECONDS", seconds)
     remove(routers)
     assert events == ["pause", "delete", "release"]

@@ -34,6 +34,7 @@ def names(kafka: LiveKafka, unique: Callable[[str], str]) -> KafkaTopics:
     names = KafkaTopics(unique("seen"))
     with topic_administration(kafka.bootstrap) as administration:
         administration.create([*names.shared(2, 1, 1, 1, 1, 1), *names.of_node("gw1")])
+    SettingsLog(kafka.bootstrap, names).write_version()
     return names
 
 

@@ -1,6 +1,5 @@
 """Which router is shown as active, and which ones cause warnings."""
 
-import json
 from dataclasses import replace
 
 import pytest
@@ -8,7 +7,7 @@ import pytest
 from admin.cluster.overview import overview
 from sluicemq.contracts import state_record
 from sluicemq.formats.errors import RecordError
-from tests.admin.cluster.fakes import ACTIVE, GATEWAY, ROUTER, STANDBY, FakeStates
+from tests.admin.cluster.fakes import ACTIVE, GATEWAY, STANDBY, FakeStates
 
 SUCCESSOR = replace(STANDBY, state="running", is_active=True, generation=6)
 
@@ -49,14 +48,6 @@ def test_a_new_router_replaces_a_dead_one_without_a_stable_id(states, is_stable)
     assert "east" in shown(states, SUCCESSOR, after=60)[0]
     roles, warnings = shown(states, replace(STANDBY, router_id="new", started_at_ms=ACTIVE.at_ms + 1))
     assert ("east" in roles) == bool(warnings) == is_stable
-
-
-def test_the_shared_key_lists_only_a_router_of_an_earlier_version(states):
-    old = {"at_ms": ROUTER.at_ms, "interval_s": 5, "boot": "b", "started_at_ms": 1, "state": "running"}
-    states.view.take(b"router", json.dumps(old).encode(), is_new=True)
-    assert shown(states) == ({"": "active"}, [])
-    states.view.take(b"router", state_record.encode(ACTIVE)[1], is_new=True)
-    assert [state for state, _ in states.view.routers()] == []
 
 
 def test_a_state_must_match_its_key():

@@ -50,7 +50,7 @@ def test_malformed_records_and_tombstones() -> None:
     view.take(*state_record.encode(ROUTER), is_new=True)
     assert view.router() is not None
     view.take(b"gateway/gw1", None, is_new=True)
-    view.take(b"router", None, is_new=True)
+    view.take(b"router/router", None, is_new=True)
     assert (view.gateways(), view.router()) == ([], None)
 
 

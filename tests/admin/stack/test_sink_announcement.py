@@ -2,16 +2,14 @@
 
 from types import SimpleNamespace
 
-from admin.cluster.formats import old_components
 from admin.cluster.states import StateView
 from admin.stack import sink_announcement
 from admin.stack.sink import Sinks
 
 
-def test_a_starting_sink_is_not_taken_for_an_old_release(monkeypatch):
+def test_a_starting_sink_is_listed(monkeypatch):
     view = StateView()
     writer = SimpleNamespace(write=lambda _topic, key, value: view.take(key, value, is_new=True))
     monkeypatch.setattr(sink_announcement, "Writer", lambda _kafka: writer)
     sink_announcement.announce_sinks("", "", Sinks(store="unused"), forget_others=False)
     assert [sink.state for sink, _ in view.sinks()] == ["starting"]
-    assert old_components(view) == {}

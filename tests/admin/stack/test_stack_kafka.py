@@ -43,7 +43,7 @@ def test_a_used_data_folder_stays_with_its_cluster_and_prefix(tmp_path, other):
     data = DataFolder(tmp_path, lock=-1)
     bind_data_folder(data, *other)  # A start that failed early binds nothing.
     bind_data_folder(data, "one", "tbmq")
-    data.checkpoint.mkdir(parents=True)
+    data.router.mkdir()
     with pytest.raises(UsageError, match="offsets of topic prefix tbmq on Kafka cluster one"):
         bind_data_folder(data, *other)
     bind_data_folder(data, "one", "tbmq")
@@ -53,7 +53,6 @@ def test_a_used_data_folder_stays_with_its_cluster_and_prefix(tmp_path, other):
 def test_a_folder_without_a_binding_belongs_to_its_embedded_broker(tmp_path, kafka):
     data = DataFolder(tmp_path, lock=-1)
     data.kafka.mkdir()
-    bind_data_folder(data, None, "tbmq")
     options = StackOptions(tmp_path, kafka=KafkaConnection(kafka.bootstrap))
     with pytest.raises(UsageError, match="its embedded broker"), embedded_stack(options):
         pass

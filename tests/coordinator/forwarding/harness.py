@@ -27,14 +27,14 @@ from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.link import messages
 from sluicemq.contracts.link.port import Log, Result
 from sluicemq.contracts.persisted_log import PartitionFold, Position, Repeats
-from sluicemq.contracts.record_format import Sharing
+from sluicemq.contracts.sharing import Sharing
 from sluicemq.kafka_io.recipient_lists import Acknowledgement, RecipientLists
 from sluicemq.telemetry.counters import Counters
 from tests.edge.gateway.delivery.devices.client import FakeConnection, message_headers
 from tests.links import FakeLink
 
 TOPICS = KafkaTopics()
-LISTS = RecipientLists(1, lambda: Sharing(2, 3))
+LISTS = RecipientLists(1, Sharing(2, 3))
 
 
 def run_inline(_executor, function, *args):

@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from edge.gateway.delivery.devices import turns
-from sluicemq.contracts.record_format import Sharing
+from sluicemq.contracts.sharing import Sharing
 from sluicemq.kafka_io.recipient_lists import RecipientLists
 from tests.coordinator.forwarding import harness
 from tests.coordinator.forwarding.harness import Edge
@@ -17,7 +17,7 @@ FLEET = [f"d{number}" for number in range(60)]
 
 @pytest.fixture(autouse=True)
 def long_lists(world, monkeypatch):
-    monkeypatch.setattr(harness, "LISTS", RecipientLists(1, lambda: Sharing(2, 25)))
+    monkeypatch.setattr(harness, "LISTS", RecipientLists(1, Sharing(2, 25)))
     world.companions = FLEET
 
 

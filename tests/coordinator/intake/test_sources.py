@@ -5,7 +5,14 @@ import pytest
 from coordinator.intake.sources import MAX_FENCED, Effects, Uplink
 from coordinator.publishing.records import Prepared
 from edge.gateway.link.uplink import UplinkWriter
-from sluicemq.contracts import persisted_record, publish_record, session_event, subscription_record
+from sluicemq.contracts import (
+    persisted_record,
+    publish_record,
+    session_event,
+    state_record,
+    subscription_record,
+)
+from sluicemq.contracts.cluster_version import UNNUMBERED, VERSION
 from sluicemq.contracts.link.envelope import wrap
 from sluicemq.contracts.link.leases import (
     DescribeCluster,
@@ -15,6 +22,7 @@ from sluicemq.contracts.link.leases import (
     Join,
     LeaseExpired,
     Leave,
+    OtherVersion,
     Serving,
 )
 from sluicemq.contracts.link.port import FENCED, InboundMessage, Log, Result
@@ -33,16 +41,16 @@ class Topic:
         self.records = []
         self.uplink = Uplink("uplink", "edge", EdgeRecord(), "gw", lambda _node, key: key == OWN_KEY)
         self.writer = self.join("boot")
-        assert self.effects().events == [Serving("gw")]
+        assert self.effects().events == [Serving("gw", VERSION)]
 
     def enqueue(self, topic, value, key, headers, *_):
         self.records.append(
             Message(topic=topic, offset=len(self.records), key=key, value=value, headers=headers)
         )
 
-    def join(self, boot):
+    def join(self, boot, version=VERSION):
         writer = UplinkWriter("uplink", boot, self)
-        writer.request(Join(60_000), 0)
+        writer.request(Join(60_000, version), 0)
         return writer
 
     def fence(self, connection_id="one", boot="boot"):
@@ -182,7 +190,7 @@ def test_a_bad_record_is_counted_and_skipped(topic, write):
 
 def test_an_edge_that_missed_an_event_gets_it_again(topic):
     topic.writer.request(Heartbeat(), 0)
-    assert topic.effects().events == [Serving("gw")]
+    assert topic.effects().events == [Serving("gw", VERSION)]
     topic.uplink.expire(Effects())
     topic.writer.request(Heartbeat(), 1)
     effects = topic.effects()
@@ -194,3 +202,24 @@ def test_no_publish_overtakes_one_that_a_fence_drops(topic):
     topic.publish("first", exchange=1)
     topic.publish("second")
     assert topic.effects().results == {2: FENCED, 3: FENCED}
+
+
+@pytest.mark.parametrize("version", [UNNUMBERED, VERSION + 1])
+def test_an_edge_of_another_version_gets_no_lease_and_is_not_told_to_join_again(topic, version):
+    writer = topic.join("other", version)
+    for request in (Heartbeat(), DescribeCluster(), Heartbeat()):
+        writer.request(request, 0)
+        effects = topic.effects()
+        assert (effects.requests, topic.uplink.state.lease_ms) == ([], 0)
+        assert effects.events == ([OtherVersion(VERSION)] if request == Heartbeat() else [])
+    [report] = effects.reports
+    [check] = state_record.decode(report.key, report.value).failing
+    assert check.reason.endswith("upgrade the cluster" if version > VERSION else "upgrade the edge")
+
+
+def test_an_edge_that_was_ahead_of_the_cluster_joins_again_after_the_upgrade(topic, monkeypatch):
+    writer = topic.join("newer", VERSION + 1)
+    topic.effects()
+    monkeypatch.setattr("coordinator.intake.sources.VERSION", VERSION + 1)
+    writer.request(Heartbeat(), 0)
+    assert topic.effects().events == [LeaseExpired()]

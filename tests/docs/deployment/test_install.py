@@ -111,4 +111,4 @@ def test_submit_uses_its_spark_home_and_needs_no_further_jars(installed):
 
 
 def test_an_installed_job_finds_its_imports(installed: Path) -> None:
-    assert "--checkpoint" in run(installed, "bin/python", str(installed / "jobs/router.py"), "--help")
+    assert "--router-id" in run(installed, "bin/python", str(installed / "jobs/router.py"), "--help")

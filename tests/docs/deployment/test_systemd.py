@@ -17,6 +17,7 @@ FOLDER = DEPLOY / "systemd"
 UNITS = sorted(FOLDER.glob("*.service"))
 HARDENING = FOLDER / "sluicemq-.service.d" / "hardening.conf"
 TARGETS = ("sysinit", "basic", "network-online", "multi-user", "shutdown")
+ONE_SHOTS = ("sluicemq-topics", "sluicemq-upgrade")
 EXPOSURE = 15
 """In tenths: what `systemd-analyze security` calls OK begins below 45."""
 ANALYZE = shutil.which("systemd-analyze")
@@ -113,6 +114,7 @@ def test_every_component_has_a_unit() -> None:
         "coordinator",
         "admin",
         "topics",
+        "upgrade",
     }
 
 
@@ -125,8 +127,8 @@ def test_the_hardening_drop_in_overrides_no_unit_setting() -> None:
 
 @pytest.mark.parametrize("path", UNITS, ids=lambda path: path.stem)
 def test_units_restart_and_start_at_boot(path: Path) -> None:
-    assert values(path, "WantedBy") == ["multi-user.target"]
-    if path.stem == "sluicemq-topics":
+    assert values(path, "WantedBy") == ([] if path.stem == "sluicemq-upgrade" else ["multi-user.target"])
+    if path.stem in ONE_SHOTS:
         assert values(path, "Type") == ["oneshot"]
     else:
         assert values(path, "Restart") == ["always"]
@@ -134,7 +136,7 @@ def test_units_restart_and_start_at_boot(path: Path) -> None:
 
 
 def test_each_unit_has_its_own_loopback_metrics_port() -> None:
-    parts = [path for path in UNITS if path.stem != "sluicemq-topics"]
+    parts = [path for path in UNITS if path.stem not in ONE_SHOTS]
     addresses = [environment_of(path)[LISTEN_VARIABLE] for path in parts]
     assert len(set(addresses)) == len(parts)
     assert all(address.startswith("127.0.0.1:") for address in addresses), "it tells anybody who reaches it"

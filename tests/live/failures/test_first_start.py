@@ -16,6 +16,7 @@ from admin.stack.ports import LOOPBACK, free_ports
 from admin.stack.router import router_part
 from admin.stack.supervisor import Supervisor
 from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io.settings_log import SettingsLog
 from tests.live.conftest import Connecting
 
 pytestmark = [
@@ -32,6 +33,7 @@ async def test_messages_published_before_the_first_router_start_are_delivered(
     options = ("--topic-prefix", prefix)
     with topic_administration(stack.kafka) as administration:
         administration.create(KafkaTopics(prefix).shared(publish_partitions=4))
+    SettingsLog(stack.kafka, KafkaTopics(prefix)).write_version()
     addresses = [
         MqttAddress(node, LOOPBACK, port) for node, port in zip(("a", "b"), free_ports(2), strict=True)
     ]

@@ -5,14 +5,16 @@ from types import SimpleNamespace
 
 import pytest
 
-from routing.errors import CheckpointError
 from routing.supervision.generations import Generation
 from routing.supervision.planning import QueryPlan
 from routing.supervision.router_stats import RESTARTING, ROLLING_OVER, RUNNING, STARTING, RouterStats
 from routing.supervision.status_reporter import describe
 from routing.supervision.supervisor import Supervisor
+from sluicemq.contracts.cluster_version import UNNUMBERED
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.topics import Shape
+from sluicemq.kafka_config.errors import OtherVersionError
+from sluicemq.kafka_io.version_check import require_version
 from sluicemq.telemetry.health import Health
 from tests.routing.fake_cluster import FakeCluster
 
@@ -20,7 +22,7 @@ from tests.routing.fake_cluster import FakeCluster
 def supervisor(folder: Path) -> Supervisor:
     return Supervisor(
         prepare=lambda _: pytest.fail("nothing is to be started"), started=lambda: None, kafka="127.0.0.1:1",
-        topics=KafkaTopics(), snapshot_dir=folder, checkpoint=str(folder), rollover_seconds=60.0,
+        topics=KafkaTopics(), snapshot_dir=folder, rollover_seconds=60.0,
     )  # fmt: skip
 
 
@@ -76,12 +78,12 @@ def test_the_state_record_describes_the_router(tmp_path: Path) -> None:
     assert describe(router, "realtime", Health())().routed == (10, 11)
 
 
-def test_a_fatal_error_is_reported_in_the_state(tmp_path, monkeypatch):
+def test_another_version_is_fatal_and_reported_in_the_state(tmp_path, monkeypatch):
     FakeCluster(monkeypatch)
-    (tmp_path / "generation.json").write_text("no JSON")
     router = supervisor(tmp_path)
-    with pytest.raises(CheckpointError):
+    router.check_version = lambda: require_version(SimpleNamespace(version=UNNUMBERED))
+    with pytest.raises(OtherVersionError):
         router.run()
     state = describe(router, "realtime", Health())()
     assert state.state == "failed"
-    assert "generation.json" in (state.last_failure or "")
+    assert "sluicemq cluster upgrade" in (state.last_failure or "")

@@ -26,7 +26,7 @@ database = "sqlite:///identity.db"
 store = "sqlite:///store.db"
 message_store = "sqlite:///messages.db"
 [router]
-checkpoint = "here"
+router_id = "here"
 batch_seconds = 7
 [sink]
 limit = 5
@@ -39,7 +39,7 @@ format = "delta"
 def test_one_file_serves_all_jobs(toml, capsys):
     config = ["--config", str(toml(FILE))]
     routed = router.parse_arguments(config)
-    assert (routed.kafka.bootstrap, routed.checkpoint, routed.batch_seconds) == ("a:1,b:1", "here", 7)
+    assert (routed.kafka.bootstrap, routed.router_id, routed.batch_seconds) == ("a:1,b:1", "here", 7)
     assert sink.parse_arguments(config).store.limits.messages == 5
     assert archive.parse_arguments(config).format == "delta"
     assert messages.parse_arguments(config).format.url == "sqlite:///messages.db"
@@ -71,7 +71,7 @@ def test_several_sinks_warn_once_in_the_log_format(toml, capsys):
     ("text", "error"),
     [
         ('kafka_conifg = "x"', "did you mean kafka_config"),
-        ('router.chekpoint = "x"', "did you mean router.checkpoint?"),
+        ('router.roter_id = "x"', "did you mean router.router_id?"),
         ('router.trigger = "never"', "invalid choice: 'never'"),
         ('router.hooks = ["a"]', "takes a single value"),
     ],

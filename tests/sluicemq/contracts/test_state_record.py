@@ -40,7 +40,7 @@ def test_golden_bytes() -> None:
         b"sink/archive",
         b'{"name":"archive","at_ms":9,"interval_s":5.0,"started_at_ms":1,"state":"failed","version":"0.1",'
         b'"restarts":2,"failing":[{"name":"query","reason":"no pandas","since_ms":7}],"store_id":null,'
-        b'"dropped":{},"dropped_per_s":0.0,"last_failure":null,"failures_in_a_row":0,"most_dropped":[],"record_format":1,'
+        b'"dropped":{},"dropped_per_s":0.0,"last_failure":null,"failures_in_a_row":0,"most_dropped":[],'
         b'"queue_limit":null}',
     )
     key, value = state_record.encode(GATEWAY)
@@ -53,19 +53,19 @@ def test_golden_bytes() -> None:
         b'"outstanding_probes":0,"backlog":5,"routed":[6]},"authentication":{"providers":["basic"],"source":"database","error":null},'
         b'"share_strategies":{"":"round_robin"},"counters":{"publishes":5},"failing":[],'
         b'"unauthenticated_listeners":[],'
-        b'"role":"combined","coordinator":null,"peak_connections":0,"spool":null,"kafka_round_trip_ms":null,'
+        b'"role":"combined","coordinator":null,"peak_connections":0,"spool":null,"kafka_round_trip_ms":0.0,'
         b'"settings":null,"store_id":null,"sessions":null,"drain_rate":null,"quotas":[],"admission":null,'
-        b'"most_dropped":[],"record_format":1}'
+        b'"most_dropped":[]}'
     )
     key, value = state_record.encode(ROUTER)
-    assert key == b"router"
+    assert key == b"router/router"
     assert value == (
         b'{"at_ms":1700000000000,"interval_s":5.0,"boot":"b2","started_at_ms":1690000000000,"state":"running",'
         b'"version":"0.1","trigger":"realtime","rollover_seconds":60.0,"generation":3,'
         b'"generation_started_at_ms":1695000000000,"rollovers":2,"postponed_rollovers":1,"last_rollover_ms":1200,'
         b'"restarts":0,"last_failure":null,"quarantine":["tbmq.x"],"missing":["tbmq.x"],"shapes":4,"routed":[10,11],'
-        b'"failing":[],"router_id":"","has_stable_id":false,"is_active":true,"takeovers":0,"paused_downlinks":null,'
-        b'"dropped":{},"dropped_per_s":0.0,"failures_in_a_row":0,"record_format":1,"disk":null,"hooks":null}'
+        b'"failing":[],"router_id":"router","has_stable_id":false,"is_active":true,"takeovers":0,"paused_downlinks":[],'
+        b'"dropped":{},"dropped_per_s":0.0,"failures_in_a_row":0,"disk":null,"hooks":null}'
     )
 
 
@@ -91,13 +91,13 @@ def test_unknown_fields_are_ignored_and_missing_fields_get_defaults() -> None:
         (b"gw1", b"{}"),
         (b"gateway/gw2", state_record.encode(GATEWAY)[1]),
         (b"sink/other", state_record.encode(SINK)[1]),
-        (b"router", None),
-        (b"router", b""),
-        (b"router", b"[]"),
-        (b"router", b"[" * 100_000),
-        (b"router", b"{}"),
+        (b"router/router", None),
+        (b"router/router", b""),
+        (b"router/router", b"[]"),
+        (b"router/router", b"[" * 100_000),
+        (b"router/router", b"{}"),
         *(
-            (b"router", json.dumps(json.loads(state_record.encode(ROUTER)[1]) | {name: wrong}).encode())
+            (b"router/router", json.dumps(json.loads(state_record.encode(ROUTER)[1]) | {name: wrong}).encode())
             for name, wrong in {
                 "at_ms": True, "interval_s": float("nan"), "state": None, "quarantine": "x", "missing": [1],
                 "routed": [1 << 70], "last_failure": 3, "rollover_seconds": "60",
@@ -116,7 +116,7 @@ def test_malformed_records_are_rejected(key: bytes | None, value: bytes | None) 
 
 @given(st.binary(max_size=200))
 def test_arbitrary_bytes_do_not_crash_the_decoder(value: bytes) -> None:
-    for key in (b"router", b"gateway/gw1", value):
+    for key in (b"router/router", b"gateway/gw1", value):
         with pytest.raises(RecordError):
             state_record.decode(key, value)
 

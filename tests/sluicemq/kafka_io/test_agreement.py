@@ -20,7 +20,6 @@ from sluicemq.contracts import session_record, state_record
 from sluicemq.contracts.cluster_settings import APPLICATION_CLIENTS, ID_VALIDATION, STORE, RecordedSetting
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.persisted_log import PartitionBatch, Position, Repeats
-from sluicemq.contracts.record_format import NEWEST_FORMAT, Sharing, format_in, sharing_in
 from sluicemq.contracts.session_event import APPLICATION, DEVICE
 from sluicemq.contracts.state_record import SESSION_SINK, GatewayState, SinkState
 from sluicemq.contracts.topic_overrides import TopicOverrides
@@ -217,36 +216,15 @@ def test_up_does_not_take_over_a_running_cluster(cluster):
         cluster.up("second", "b", is_embedded=False)
 
 
-def test_up_finishes_an_upgrade_only_when_the_old_nodes_have_stopped(cluster):
-    for is_stopped, expected in ((False, None), (True, Sharing())):
-        cluster.report(GatewayState("joined", 1, 5.0, "b", 1, is_stopped=is_stopped))
-        cluster.up("data", "a", is_embedded=True)
-        assert sharing_in(cluster.log().settings) == expected
-
-
 @pytest.fixture
 def sluicemq(cluster, tmp_path, monkeypatch, capsys):
     command = Command(tmp_path, monkeypatch, capsys)
-    monkeypatch.setattr("admin.cli.kafka_options.check_access", lambda *_, **__: True)  # the mock has no ACLs
+    for module in ("admin.cli.kafka_options", "sluicemq.kafka_io.version_check"):
+        monkeypatch.setattr(f"{module}.check_access", lambda *_, **__: True)  # the mock has no ACLs
+    cluster.log().write_version()
     monkeypatch.setenv("TB_KAFKA_SERVERS", cluster.kafka)
     monkeypatch.setenv("TB_KAFKA_TOPIC_PREFIX", cluster.topics.prefix)
     return command
-
-
-def test_an_upgrade_is_refused_while_an_old_node_runs_and_is_audited_once(cluster, sluicemq):
-    sluicemq.works("blocked add lamp")  # creates the database
-    old = GatewayState("gw7", epoch_ms(), 3_600.0, "b", 1)
-    cluster.report(old)
-    assert "gateway gw7" in sluicemq.fails("cluster upgrade", status=1)
-    assert sharing_in(cluster.log().settings) is None
-    cluster.report(replace(old, record_format=2))
-    assert "gateway gw7" in sluicemq.fails("cluster upgrade", status=1)
-    cluster.report(replace(old, record_format=NEWEST_FORMAT))
-    sluicemq.works("cluster upgrade")
-    assert format_in(cluster.log().settings) == NEWEST_FORMAT
-    assert sharing_in(cluster.log().settings) == Sharing()
-    assert "already" in sluicemq.works("cluster upgrade").out
-    assert sluicemq.works("audit list --json").out.count("Upgraded the cluster") == 1
 
 
 def test_the_command_changes_a_setting(cluster, sluicemq, monkeypatch):

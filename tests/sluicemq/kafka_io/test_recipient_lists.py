@@ -9,7 +9,7 @@ from coordinator.subscriptions.pending_routes import PendingRoutes
 from sluicemq.contracts.partitioner import partition_of
 from sluicemq.contracts.persisted_record import ACKNOWLEDGEMENTS, clients_of, decode, decode_all, encode_event
 from sluicemq.contracts.publish_record import decode_routes
-from sluicemq.contracts.record_format import Sharing
+from sluicemq.contracts.sharing import Sharing
 from sluicemq.kafka_io.recipient_lists import NO_LISTS, Acknowledgement, RecipientLists
 
 
@@ -17,7 +17,7 @@ from sluicemq.kafka_io.recipient_lists import NO_LISTS, Acknowledgement, Recipie
 @pytest.mark.parametrize(("count", "length", "partitions"), [(5_000, 5, 3), (200, 900, 1), (32, 20_000, 2)])
 def test_each_client_is_in_one_bounded_list_of_its_partition(count, length, partitions):
     clients = [f"é{number}".ljust(length) for number in range(count)]
-    lists = RecipientLists(partitions, Sharing)
+    lists = RecipientLists(partitions, Sharing())
     targets = list(lists.targets(clients))
     assert sorted(client_id for target in targets for client_id in clients_of(target)) == sorted(clients)
     for target in targets:
@@ -30,7 +30,7 @@ def test_each_client_is_in_one_bounded_list_of_its_partition(count, length, part
 
 
 def test_the_records_of_format_2():
-    lists = RecipientLists(1, lambda: Sharing(2))
+    lists = RecipientLists(1, Sharing(2))
     assert list(lists.targets(["b", "a"])) == ["\0a\0b\x000"]
     records = [Acknowledgement(key, value, ()) for key, value in ((b"a", b"[1,2]"), (b"b", b"[2]"))]
     assert list(lists.merge(records)) == [((b"\0a\0b\x000", b"[[1,2],[2]]", ()), [0, 1])]
@@ -45,7 +45,7 @@ def test_merging_keeps_each_clients_acknowledgements_in_order():
         )
         for at in range(500)
     ]
-    events, merged = [], list(RecipientLists(3, lambda: Sharing(2, 7)).merge(records))
+    events, merged = [], list(RecipientLists(3, Sharing(2, 7)).merge(records))
     for record, indexes in merged:
         events += (found := decode_all(0, *record))
         assert list(found) == [decode(0, *records[at]) for at in indexes]
@@ -55,7 +55,7 @@ def test_merging_keeps_each_clients_acknowledgements_in_order():
 
 
 def test_new_subscribers_travel_in_band_as_lists():
-    pending = PendingRoutes(RecipientLists(4, Sharing))
+    pending = PendingRoutes(RecipientLists(4, Sharing()))
     for number in range(2_000):
         pending.add(0, number, "all", f"device-{number}", "device")
     for leaving in ("device-1", "device-2"):

@@ -7,6 +7,7 @@ from coordinator.publishing.records import Prepared
 from edge.gateway.spool.spool import Spool
 from edge.gateway.spool.uplink import SpoolingUplink
 from sluicemq.contracts import publish_record
+from sluicemq.contracts.cluster_version import VERSION
 from sluicemq.contracts.link.leases import Committed, EdgeRecord, Join, decode_edge, encode_edge
 from sluicemq.contracts.link.port import InboundMessage, Result
 from sluicemq.kafka_io import Message
@@ -46,7 +47,7 @@ class Site:
             self.uplink.close()
         self.boots += 1
         self.uplink = SpoolingUplink("uplink", f"boot{self.boots}", self, self.spool)
-        self.uplink.request(Join(60_000), 0)
+        self.uplink.request(Join(60_000, VERSION), 0)
         self.commit()
         self.uplink.start()
 
