@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 
 from admin.clients.outcomes import recorded
 from admin.errors import AdminError
-from admin.formatting import counted, duration
+from admin.formatting import counted, exact_duration
 from admin.kafka_errors import admin_errors
 from admin.kafka_topics import Difference
 from admin.topic_audit import REPLICATION, TopicAudit, is_marker_retention
@@ -59,9 +59,9 @@ def is_harmless(audit: TopicAudit, difference: Difference) -> bool:
 def retention_effects(names: KafkaTopics, changes: Iterable[Difference]) -> list[str]:
     """What a new retention of messages means for clients, if the changes have one."""
     return [
-        f"Kafka will keep messages for {duration(int(change.wanted) / 1_000)}. What a topic no longer has cannot be"
-        " replayed, and is lost to APPLICATIONs, integrations and sinks that have not read it. The queues of DEVICEs"
-        " stay in the session store."
+        f"Kafka will keep messages for {exact_duration(int(change.wanted) / 1_000)}. What a topic no longer has"
+        " cannot be replayed, and is lost to APPLICATIONs, integrations and sinks that have not read it."
+        " The queues of DEVICEs stay in the session store."
         for change in changes
         if (change.topic, change.setting) == (names.publishes, RETENTION) and change.wanted.isdecimal()
     ]
