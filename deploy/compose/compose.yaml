@@ -146,7 +146,7 @@ services:
       retries: 10
 
   postgres:
-    image: postgres:17.6-bookworm
+    image: postgres:17.12-bookworm
     restart: unless-stopped
     environment:
       POSTGRES_USER: sluicemq

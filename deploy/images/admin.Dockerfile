@@ -1,6 +1,6 @@
 # The admin server and the command line. From the root of the clone:
 #   docker build -f deploy/images/admin.Dockerfile -t sluicemq-admin:0.6.0 .
-ARG PYTHON=python:3.15.1-slim-trixie
+ARG PYTHON=python:3.15.3-slim-trixie
 
 FROM ${PYTHON} AS build
 WORKDIR /source

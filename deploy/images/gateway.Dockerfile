@@ -1,7 +1,7 @@
 # The image of a gateway, without Spark and Java. From the root of the clone:
 #   docker build -f deploy/images/gateway.Dockerfile -t sluicemq-gateway:0.6.0 .
 # To pin the base image: --build-arg PYTHON=python@sha256:…
-ARG PYTHON=python:3.15.1-slim-trixie
+ARG PYTHON=python:3.15.3-slim-trixie
 
 FROM ${PYTHON} AS build
 WORKDIR /source

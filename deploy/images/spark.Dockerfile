@@ -1,7 +1,7 @@
 # The image of the router and of the sinks: drivers, and on Kubernetes their executors. From the root of the clone:
 #   docker build -f deploy/images/spark.Dockerfile -t sluicemq-spark:0.6.0 .
 # --build-arg DELTA=delta adds the Delta Lake jars.
-ARG PYTHON=python:3.15.1-slim-trixie
+ARG PYTHON=python:3.15.3-slim-trixie
 ARG SPARK=apache/spark:4.3.0
 
 FROM ${SPARK} AS spark
