@@ -22,8 +22,8 @@ from sluicemq.contracts.record_sizes import (
 from sluicemq.contracts.topic_overrides import TopicOverrides
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 from sluicemq.kafka_io import Kafka
-from sluicemq.kafka_io.admin.topic_admin import TopicAdmin, TopicState
 from sluicemq.kafka_io.topics import configured_overrides, create_topics
+lazy from sluicemq.kafka_io.admin.topic_admin import TopicAdmin, TopicState
 
 SECONDS_TO_ANSWER = 15
 """How long to try to reach Kafka."""

@@ -6,8 +6,10 @@ which topics should exist, and the filter behind each hashed topic name.
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
 from admin.errors import AdminError
+from admin.kafka_topics import AUTOMATIC, TopicAdministration
 from sluicemq.contracts.application_shares import filter_of
 from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics, parse_topic_properties
 from sluicemq.contracts.shared_record import is_group
@@ -16,9 +18,11 @@ from sluicemq.formats.topics import canonical_filter, validate_filter
 from sluicemq.identity.changes import record_change
 lazy from admin.cluster.downlinks import paused_if_allowed
 lazy from admin.kafka_errors import admin_errors
-lazy from admin.kafka_topics import AUTOMATIC, TopicAdministration
 lazy from sluicemq.identity.errors import EntryNotFoundError
-lazy from sluicemq.identity.shared_subscriptions import SharedSubscription, SharedSubscriptions
+lazy from sluicemq.identity.shared_subscriptions import SharedSubscription
+
+if TYPE_CHECKING:  # a dataclass would resolve a lazy import, and load the SQL libraries
+    from sluicemq.identity.shared_subscriptions import SharedSubscriptions
 
 
 @dataclass(frozen=True)

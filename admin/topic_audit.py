@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
 
 from sluicemq.contracts.kafka_topics import (
     COMPRESSION,
@@ -23,7 +24,9 @@ from sluicemq.contracts.topic_overrides import RETENTION, SEGMENT_AGE, TopicOver
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 lazy from admin.kafka_topics import Difference, compare
-lazy from sluicemq.kafka_io.admin.topic_admin import TopicState
+
+if TYPE_CHECKING:  # a dataclass would resolve a lazy import, and load a Kafka client
+    from sluicemq.kafka_io.admin.topic_admin import TopicState
 
 DEFAULT_PARTITIONS = 4
 """Partitions of `tbmq.msg.all` in a new cluster."""

@@ -7,10 +7,8 @@ from pathlib import Path
 from typing import Annotated
 
 import typer
-from sqlalchemy.exc import SQLAlchemyError
+lazy from sqlalchemy.exc import SQLAlchemyError
 
-from admin.backup import folder, restoring, saving
-from admin.backup.folder import Manifest
 from admin.cli.console import notify, out
 from admin.cli.identity_database import OptionalDatabaseUrl, open_or_create, plain_errors
 from admin.cli.kafka_options import (
@@ -23,18 +21,20 @@ from admin.cli.kafka_options import (
     topic_names,
 )
 from admin.errors import AdminError, UsageError
-from admin.formatting import counted
-from admin.kafka_topics import AUTOMATIC
 from admin.topic_audit import DEFAULT_PARTITIONS
-from sluicemq.contracts import sizing
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.identity.database import Database
-from sluicemq.identity.engine import is_new, location
-from sluicemq.identity.models import CredentialsRow, UserRow
-from sluicemq.stores import StoreError, StoreUrlError, open_store
-from sluicemq.stores.open import SQL_SCHEMES
-from sluicemq.stores.port import Store
-from sluicemq.stores.sql_engine import lacks_table
+lazy from admin.backup import folder, restoring, saving
+lazy from admin.backup.folder import Manifest
+lazy from admin.formatting import counted
+lazy from admin.kafka_topics import AUTOMATIC
+lazy from sluicemq.contracts import sizing
+lazy from sluicemq.identity.database import Database
+lazy from sluicemq.identity.engine import is_new, location
+lazy from sluicemq.identity.models import CredentialsRow, UserRow
+lazy from sluicemq.stores import StoreError, StoreUrlError, open_store
+lazy from sluicemq.stores.open import SQL_SCHEMES
+lazy from sluicemq.stores.port import Store
+lazy from sluicemq.stores.sql_engine import lacks_table
 
 Folder = Annotated[Path, typer.Argument(metavar="DIR", help="The backup's folder.", show_default=False)]
 StoreUrl = Annotated[

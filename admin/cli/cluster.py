@@ -18,23 +18,24 @@ from admin.cli.kafka_options import (
     topic_names,
 )
 from admin.cli.upgrade import upgrade
-from admin.clients import outcomes
-from admin.cluster.differences import listed, running_values
-from admin.cluster.states import StateView
 from admin.errors import AdminError, UsageError
-from admin.formatting import counted
-from admin.kafka_errors import admin_errors
-from sluicemq.configuration.catalog import SETTINGS
-from sluicemq.configuration.cluster_settings import COMPARED, parse_client_type
-from sluicemq.configuration.model import Source, upper_case_environment
 from sluicemq.contracts.cluster_settings import BINDING, MAY_DIFFER, SAME, STORE, RecordedSetting
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.kafka_config.errors import KafkaIOError
-from sluicemq.kafka_io.agreement import Agreement
-from sluicemq.kafka_io.settings_evidence import Evidence
-from sluicemq.kafka_io.settings_log import SettingsLog
-from sluicemq.stores import StoreError, open_store
-from sluicemq.stores.store_id import IdentifiedStore
+lazy from admin.clients import outcomes
+lazy from admin.cluster.differences import listed, running_values
+lazy from admin.cluster.states import StateView
+lazy from admin.formatting import counted
+lazy from admin.kafka_errors import admin_errors
+lazy from sluicemq.configuration.catalog import SETTINGS
+lazy from sluicemq.configuration.cluster_settings import COMPARED, parse_client_type
+lazy from sluicemq.configuration.model import upper_case_environment
+lazy from sluicemq.configuration.sources import Source
+lazy from sluicemq.kafka_config.errors import KafkaIOError
+lazy from sluicemq.kafka_io.agreement import Agreement
+lazy from sluicemq.kafka_io.settings_evidence import Evidence
+lazy from sluicemq.kafka_io.settings_log import SettingsLog
+lazy from sluicemq.stores import StoreError, open_store
+lazy from sluicemq.stores.store_id import IdentifiedStore
 
 app = typer.Typer(
     help="Upgrade a cluster, and show and change the settings on which all nodes must agree.",

@@ -13,13 +13,20 @@ from admin.cli.config_option import table_flags
 from admin.cli.console import out
 from admin.cli.kafka_options import load_connection, topic_names
 from admin.cli.telemetry import read_telemetry
-from sluicemq.configuration.model import Source, upper_case_environment
-from sluicemq.configuration.sources import FILE_HELP, FILE_VARIABLE, environment, file_table, select_file
+from sluicemq.configuration.sources import (
+    FILE_HELP,
+    FILE_VARIABLE,
+    Source,
+    environment,
+    file_table,
+    select_file,
+)
 lazy from edge.gateway.errors import CertificateFilesError
 lazy from edge.gateway.settings.config import GatewayConfig
 lazy from sluicemq.configuration.catalog import COMMAND_TABLES, JOB_TABLES, SETTINGS
 lazy from sluicemq.configuration.errors import ConfigurationError
 lazy from sluicemq.configuration.masking import masked
+lazy from sluicemq.configuration.model import upper_case_environment
 lazy from sluicemq.configuration.named_files import check_named_files
 lazy from sluicemq.configuration.startup import flag_variable, reject_fatal, warn_unknown
 lazy from sluicemq.configuration.tbmq_names import FLAG_VARIABLES, alias_in_use

@@ -15,11 +15,11 @@ from admin.cli.console import notify
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, cluster_connection, topic_names
 from admin.cli.listing import AsJson, Limit, Listing, Search
 from admin.cli.times import parse_time
-from admin.clients.errors import ClusterError
 from admin.cluster.dead_letters import DeadLetter, DeadLetters
 from admin.errors import AdminError, UsageError
-from admin.formatting import counted
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
+lazy from admin.clients.errors import ClusterError
+lazy from admin.formatting import counted
 
 app = typer.Typer(help="List, read and resend the dead letters of a bridge or webhook.", no_args_is_help=True)
 

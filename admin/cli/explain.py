@@ -11,18 +11,18 @@ import typer
 from admin.cli.cells import plain
 from admin.cli.console import out
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, cluster_connection, topic_names
-from admin.clients.errors import ClusterError
-from admin.clients.queued import QueuedMessages
-from admin.clients.view import follow_sessions, loaded
-from admin.cluster.cluster import ClusterSettings, open_cluster
-from admin.diagnosis.causes import Question
-from admin.diagnosis.inquiry import inquire
 from admin.errors import AdminError, UsageError
-from sluicemq.formats.errors import TopicError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.formats.topics import validate_topic
-from sluicemq.stores.errors import StoreUrlError
-from sluicemq.stores.open import open_store, require_known_scheme
+lazy from admin.clients.errors import ClusterError
+lazy from admin.clients.queued import QueuedMessages
+lazy from admin.clients.view import follow_sessions, loaded
+lazy from admin.cluster.cluster import ClusterSettings, open_cluster
+lazy from admin.diagnosis.causes import Question
+lazy from admin.diagnosis.inquiry import inquire
+lazy from sluicemq.formats.errors import TopicError
+lazy from sluicemq.formats.topics import validate_topic
+lazy from sluicemq.stores.errors import StoreUrlError
+lazy from sluicemq.stores.open import open_store, require_known_scheme
 
 
 def explain(

@@ -13,18 +13,18 @@ from admin.cli.console import notify, out
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, load_connection, topic_names
 from admin.cli.telemetry import ListenMetrics, LogFormatName, LogLevelName, read_telemetry
 from admin.errors import AdminError, UsageError
-from admin.integrations.check import Outcome, check_connections
-from admin.integrations.kafka_job import running_kafka_job
-from admin.stack.jars import login_environment
-from edge.integrations.worker import build_integrations, reporting, run_worker
-from sluicemq.configuration.integrations.bridge import BrokerUrl
-from sluicemq.configuration.integrations.file import Integrations, read_integrations
-from sluicemq.configuration.startup import configured_text
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.kafka_config.connection import CONFIG_VARIABLE
-from sluicemq.kafka_io.version_check import exiting_on_other_version
-from sluicemq.telemetry.addresses import Address, address_text
-from sluicemq.telemetry.logs import configure_logs
+lazy from admin.integrations.check import Outcome, check_connections
+lazy from admin.integrations.kafka_job import running_kafka_job
+lazy from admin.stack.jars import login_environment
+lazy from edge.integrations.worker import build_integrations, reporting, run_worker
+lazy from sluicemq.configuration.integrations.bridge import BrokerUrl
+lazy from sluicemq.configuration.integrations.file import Integrations, read_integrations
+lazy from sluicemq.configuration.startup import configured_text
+lazy from sluicemq.kafka_config.connection import CONFIG_VARIABLE
+lazy from sluicemq.kafka_io.version_check import exiting_on_other_version
+lazy from sluicemq.telemetry.addresses import Address, address_text
+lazy from sluicemq.telemetry.logs import configure_logs
 
 
 def integrate(

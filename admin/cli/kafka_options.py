@@ -9,18 +9,18 @@ import typer
 from admin.cli.console import notify
 from admin.cli.local_stack import kafka_hint
 from admin.errors import UsageError
-from admin.kafka_errors import admin_errors
-from sluicemq.configuration.sources import file_table
-from sluicemq.configuration.startup import configured_text
-from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.topic_overrides import OVERRIDES_VARIABLE, RETENTION_VARIABLE, TopicOverrides
-from sluicemq.formats.errors import ContractError
-from sluicemq.kafka_config.connection import CONFIG_VARIABLE
-from sluicemq.kafka_config.errors import NoServersError
-from sluicemq.kafka_io import KafkaConnection
-from sluicemq.kafka_io.preflight import check_access
-from sluicemq.kafka_io.topics import configured_overrides
-from sluicemq.kafka_io.version_check import check_cluster
+lazy from admin.kafka_errors import admin_errors
+lazy from sluicemq.configuration.sources import file_table
+lazy from sluicemq.configuration.startup import configured_text
+lazy from sluicemq.contracts.kafka_topics import KafkaTopics
+lazy from sluicemq.formats.errors import ContractError
+lazy from sluicemq.kafka_config.connection import CONFIG_VARIABLE
+lazy from sluicemq.kafka_config.errors import NoServersError
+lazy from sluicemq.kafka_io import KafkaConnection
+lazy from sluicemq.kafka_io.preflight import check_access
+lazy from sluicemq.kafka_io.topics import configured_overrides
+lazy from sluicemq.kafka_io.version_check import check_cluster
 
 KafkaServers = Annotated[
     str | None,

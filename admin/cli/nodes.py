@@ -10,12 +10,12 @@ import typer
 
 from admin.cli.console import notify
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, cluster_connection, topic_names
-from admin.clients.errors import ClusterError
-from admin.cluster.cluster import ClusterSettings, ObservedCluster, open_cluster
-from admin.cluster.states import ALIVE
 from admin.errors import AdminError
-from admin.formatting import counted
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
+lazy from admin.clients.errors import ClusterError
+lazy from admin.cluster.cluster import ClusterSettings, ObservedCluster, open_cluster
+lazy from admin.cluster.states import ALIVE
+lazy from admin.formatting import counted
 
 app = typer.Typer(help="Drain and remove nodes. `sluicemq status` lists them.", no_args_is_help=True)
 

@@ -6,7 +6,7 @@ from typing import Annotated
 import typer
 
 from admin.errors import UsageError
-from sluicemq.identity.credentials import MAX_NAME_BYTES
+lazy from sluicemq.identity.credentials import MAX_NAME_BYTES
 
 PasswordStdin = Annotated[
     bool, typer.Option("--password-stdin", help="Read the password from the first line of stdin.")

@@ -6,16 +6,16 @@ import typer
 
 from admin.cli.console import notify
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, cluster_connection, topic_names
-from admin.clients.commands import ROUND_TRIPS, TIMEOUT_SECONDS, Commands
-from admin.clients.errors import ClusterError, RejectedError
-from admin.clients.handover import Handover, hand_over
-from admin.clients.view import follow_sessions, loaded
 from admin.errors import AdminError, UsageError
-from admin.formatting import counted
-from sluicemq.contracts.login import ANY_LOGIN
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.kafka_config.timeouts import round_trip
-from sluicemq.kafka_io.writing import Writer
+lazy from admin.clients.commands import ROUND_TRIPS, TIMEOUT_SECONDS, Commands
+lazy from admin.clients.errors import ClusterError, RejectedError
+lazy from admin.clients.handover import Handover, hand_over
+lazy from admin.clients.view import follow_sessions, loaded
+lazy from admin.formatting import counted
+lazy from sluicemq.contracts.login import ANY_LOGIN
+lazy from sluicemq.kafka_config.timeouts import round_trip
+lazy from sluicemq.kafka_io.writing import Writer
 
 app = typer.Typer(help="Hand persistent sessions over to other logins.", no_args_is_help=True)
 

@@ -3,12 +3,10 @@
 Each filter needs its topic before clients subscribe. The identity database, if configured, also records the topics.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 from rich.table import Column, Table
@@ -25,12 +23,10 @@ from admin.cli.kafka_options import (
     topic_names,
 )
 from admin.errors import AdminError, UsageError
-from admin.kafka_topics import AUTOMATIC, topic_administration
 from admin.share_entities import DEFAULT_PARTITIONS, ShareEntities, entity_topic
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-
-if TYPE_CHECKING:  # the SQL libraries load only when a database is opened
-    from sluicemq.identity.shared_subscriptions import SharedSubscriptions
+lazy from admin.kafka_topics import AUTOMATIC, topic_administration
+lazy from sluicemq.identity.shared_subscriptions import SharedSubscriptions
 
 app = typer.Typer(
     help="Manage the Kafka topics for shared subscriptions of APPLICATIONs ($share/GROUP/FILTER).",

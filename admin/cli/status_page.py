@@ -13,14 +13,14 @@ from rich.table import Column, Table
 from rich.text import Text
 
 from admin.cli.cells import plain, point_in_time
-from admin.cluster.disk import outlook, space
-from admin.cluster.drops import Drops, MostDropped, amount
-from admin.cluster.integrations import IntegrationSummary
-from admin.cluster.nodes import Node, RouterDetails
-from admin.cluster.overview import FAILING, Overview, SinkSummary
-from admin.cluster.routers import RouterInstance
-from admin.formatting import counted, listed, node_kind, size
-from sluicemq.contracts.state_record import COMBINED, COORDINATOR, EDGE
+lazy from admin.cluster.disk import outlook, space
+lazy from admin.cluster.drops import Drops, MostDropped, amount
+lazy from admin.cluster.integrations import IntegrationSummary
+lazy from admin.cluster.nodes import Node, RouterDetails
+lazy from admin.cluster.overview import FAILING, Overview, SinkSummary
+lazy from admin.cluster.routers import RouterInstance
+lazy from admin.formatting import counted, listed, node_kind, size
+lazy from sluicemq.contracts.state_record import COMBINED, COORDINATOR, EDGE
 
 _BARS = " ▁▂▃▄▅▆▇█"
 _HISTORY = 60

@@ -17,14 +17,15 @@ from admin.cli.identity_database import plain_errors
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, cluster_connection, topic_names
 from admin.cli.listing import AsJson, Limit, Listing, Search
 from admin.cli.status_page import dropped_of_one
-from admin.clients.errors import ClusterError
-from admin.clients.view import ClusterView, follow_cluster, loaded
-from admin.cluster.cluster import ClusterSettings, open_cluster
-from admin.cluster.states import StateView
 from admin.errors import AdminError, UsageError
-from admin.formatting import size
-from admin.kafka_errors import admin_errors
-from admin.tenants import (
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
+lazy from admin.clients.errors import ClusterError
+lazy from admin.clients.view import ClusterView, follow_cluster, loaded
+lazy from admin.cluster.cluster import ClusterSettings, open_cluster
+lazy from admin.cluster.states import StateView
+lazy from admin.formatting import size
+lazy from admin.kafka_errors import admin_errors
+lazy from admin.tenants import (
     TenantStatus,
     described,
     drops_of_tenant,
@@ -34,10 +35,9 @@ from admin.tenants import (
     tenants_of,
     with_typed_limits,
 )
-from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.identity.mount_points import typed_mount_point
-from sluicemq.kafka_io import KafkaConnection
-from sluicemq.kafka_io.settings_log import SettingsLog
+lazy from sluicemq.identity.mount_points import typed_mount_point
+lazy from sluicemq.kafka_io import KafkaConnection
+lazy from sluicemq.kafka_io.settings_log import SettingsLog
 
 app = typer.Typer(
     help="List, limit and remove the tenants, which credentials name by a mount point.", no_args_is_help=True

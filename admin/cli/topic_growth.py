@@ -5,13 +5,13 @@ from typing import Annotated
 import typer
 
 from admin import growing
-from admin.backup.logs import opened_logs
 from admin.cli.console import notify
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, cluster_connection, topic_names
-from admin.stack.router import slots_for
 from sluicemq.contracts.routed_record import RULE_STRIDE
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.identity.changes import record_change
+lazy from admin.backup.logs import opened_logs
+lazy from admin.stack.router import slots_for
+lazy from sluicemq.identity.changes import record_change
 
 
 def grow(

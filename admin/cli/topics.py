@@ -23,29 +23,29 @@ from admin.cli.ordering_option import OrderingRule, ordering_rules
 from admin.cli.topic_acls import acls
 from admin.cli.topic_growth import grow
 from admin.errors import AdminError, UsageError
-from admin.formatting import counted
-from admin.kafka_errors import admin_errors
-from admin.kafka_requirements import (
+from admin.topic_audit import DEFAULT_PARTITIONS, TopicAudit, is_advisory, shared_topics
+from sluicemq.formats.message_topics import DEFAULT_PREFIX, LARGEST_PACKET_BYTES, MAX_PACKET_BYTES
+lazy from admin.formatting import counted
+lazy from admin.kafka_errors import admin_errors
+lazy from admin.kafka_requirements import (
     access_warnings,
     cluster_problems,
     group_problems,
     missing_requests,
     version_warnings,
 )
-from admin.kafka_topics import AUTOMATIC, Difference, TopicAdministration, topic_administration
-from admin.topic_audit import DEFAULT_PARTITIONS, TopicAudit, is_advisory, shared_topics
-from admin.topic_ordering import establish_rules, require_rules
-from admin.topic_repair import obstacle, plan_replicas, repair_topics, retention_effects
-from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
-from sluicemq.contracts.ordering import OrderingRules
-from sluicemq.contracts.record_sizes import sized_for
-from sluicemq.contracts.sizing import client_partitions
-from sluicemq.formats.errors import ContractError
-from sluicemq.formats.message_topics import DEFAULT_PREFIX, LARGEST_PACKET_BYTES, MAX_PACKET_BYTES
-from sluicemq.identity.changes import record_change
-from sluicemq.kafka_config.errors import KafkaAccessError, KafkaNotReadyError, OtherVersionError
-from sluicemq.kafka_io.ordering import read_rules
-from sluicemq.kafka_io.version_check import check_version
+lazy from admin.kafka_topics import AUTOMATIC, Difference, TopicAdministration, topic_administration
+lazy from admin.topic_ordering import establish_rules, require_rules
+lazy from admin.topic_repair import obstacle, plan_replicas, repair_topics, retention_effects
+lazy from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+lazy from sluicemq.contracts.ordering import OrderingRules
+lazy from sluicemq.contracts.record_sizes import sized_for
+lazy from sluicemq.contracts.sizing import client_partitions
+lazy from sluicemq.formats.errors import ContractError
+lazy from sluicemq.identity.changes import record_change
+lazy from sluicemq.kafka_config.errors import KafkaAccessError, KafkaNotReadyError, OtherVersionError
+lazy from sluicemq.kafka_io.ordering import read_rules
+lazy from sluicemq.kafka_io.version_check import check_version
 
 app = typer.Typer(
     help="Create, check, repair, grow and describe the Kafka topics of a cluster.", no_args_is_help=True

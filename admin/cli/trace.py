@@ -20,14 +20,14 @@ from admin.cli.kafka_options import (
 )
 from admin.errors import UsageError
 from admin.traced_messages import TracedMessage, TracedMessages, describe_step, is_failure, step_time_ms
-from admin.traces import Trace
-from sluicemq.contracts.kafka_topics import KafkaTopics
-from sluicemq.contracts.trace_record import LONGEST_SECONDS
-from sluicemq.formats.errors import ContractError, TopicError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.formats.times import duration_seconds
-from sluicemq.formats.topics import validate_filter
-from sluicemq.telemetry.escaping import printable
+lazy from admin.traces import Trace
+lazy from sluicemq.contracts.kafka_topics import KafkaTopics
+lazy from sluicemq.contracts.trace_record import LONGEST_SECONDS
+lazy from sluicemq.formats.errors import ContractError, TopicError
+lazy from sluicemq.formats.times import duration_seconds
+lazy from sluicemq.formats.topics import validate_filter
+lazy from sluicemq.telemetry.escaping import printable
 
 _LIVE_PER_SECOND = 4
 MAX_MESSAGES = 12

@@ -8,11 +8,11 @@ import typer
 from admin.cli.console import notify, out
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
 from admin.errors import UsageError
-from admin.upgrade.context import Cluster, Stores
-from admin.upgrade.upgrading import upgrade_cluster, upgrade_stores
-from sluicemq.contracts.cluster_version import VERSION
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.identity.changes import record_change
+lazy from admin.upgrade.context import Cluster, Stores
+lazy from admin.upgrade.upgrading import upgrade_cluster, upgrade_stores
+lazy from sluicemq.contracts.cluster_version import VERSION
+lazy from sluicemq.identity.changes import record_change
 
 
 def upgrade(

@@ -1,8 +1,8 @@
 """The heaps of the Spark jobs. They are limits: a JVM takes the memory only when large messages arrive."""
 
-from sluicemq.configuration.startup import configured_text
 from sluicemq.contracts.sizing import DEFAULT_HEAP_MIB, heap_for_devices
 from sluicemq.formats.message_topics import LARGEST_PACKET_BYTES, MAX_PACKET_BYTES
+lazy from sluicemq.configuration.startup import configured_text
 
 PACKET_VARIABLE = "NETTY_MAX_PAYLOAD_SIZE"
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from enum import StrEnum
 from typing import Any, ClassVar, Self, get_args
 
 from pydantic import BaseModel, SecretStr, ValidationError
@@ -10,16 +9,8 @@ from pydantic.fields import FieldInfo
 from pydantic_settings import BaseSettings, InitSettingsSource, PydanticBaseSettingsSource, SettingsConfigDict
 
 from sluicemq.configuration.errors import ConfigurationError
-from sluicemq.configuration.sources import environment, file_path, file_table
+from sluicemq.configuration.sources import Source, environment, file_path, file_table
 from sluicemq.configuration.tbmq_names import alias_in_use, translated
-
-
-class Source(StrEnum):
-    """Where a value comes from, unless a flag overrides it."""
-
-    ENVIRONMENT = "environment"
-    FILE = "file"
-    DEFAULT = "default"
 
 
 @dataclass(frozen=True)

@@ -4,6 +4,7 @@ import os
 import re
 import tomllib
 from collections.abc import Mapping
+from enum import StrEnum
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -18,6 +19,14 @@ _SERVICE_LINK = re.compile(
     r"\w+_(SERVICE_(HOST|PORT(_\w+)?)=|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?=|PORT=(tcp|udp|sctp)://)"
 )
 """Matches the NAME=VALUE that Kubernetes injects per Service. Only the value sets `<SERVICE>_PORT` apart from ours."""
+
+
+class Source(StrEnum):
+    """Where a value comes from, unless a flag overrides it."""
+
+    ENVIRONMENT = "environment"
+    FILE = "file"
+    DEFAULT = "default"
 
 
 def environment() -> dict[str, str]:

@@ -7,8 +7,8 @@ from pathlib import Path
 
 from sluicemq.configuration.catalog import SETTINGS
 from sluicemq.configuration.errors import ConfigurationError
-from sluicemq.configuration.model import Source, upper_case_environment
-from sluicemq.configuration.sources import file_path, file_table, select_file
+from sluicemq.configuration.model import upper_case_environment
+from sluicemq.configuration.sources import Source, file_path, file_table, select_file
 from sluicemq.configuration.tbmq_names import FLAG_VARIABLES
 from sluicemq.configuration.unknown_names import UnknownName, unknown_names
 from sluicemq.telemetry.logs import LogFormat, formatter

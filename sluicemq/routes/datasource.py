@@ -7,8 +7,6 @@ Spark calls `partitions` once for the life of a DataFrame, and each reader again
 DataFrame is live, as of the start of the batch that reads it.
 """
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Collection, Iterator
 from pathlib import Path

@@ -2,6 +2,8 @@
 
 Address = tuple[str, int]
 """Host and port."""
+ADMIN_ADDRESS = "127.0.0.1:8083"
+"""Where the web console and the HTTP API listen by default."""
 
 
 def parse_listen(text: str) -> Address:

@@ -10,6 +10,7 @@ from sluicemq.configuration.values import (
     OptionalPath,
 )
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
+from sluicemq.telemetry.addresses import ADMIN_ADDRESS
 from sluicemq.telemetry.disk_reserve import RESERVE_MIB
 
 
@@ -53,7 +54,7 @@ class AdminSection(Section):
 
     table = "admin"
 
-    listen: Annotated[str, Env("SLUICEMQ_ADMIN_LISTEN")] = "127.0.0.1:8083"
+    listen: Annotated[str, Env("SLUICEMQ_ADMIN_LISTEN")] = ADMIN_ADDRESS
     """Listen address. Beyond loopback, put a TLS proxy in front."""
     audit_days: Annotated[float, Field(gt=0, le=36_500), Env("SLUICEMQ_AUDIT_DAYS")] = 365.0
     """Days for which the entries that this server or a command adds to the audit trail are kept."""

@@ -16,7 +16,6 @@ import pyspark
 import pytest
 from typer.main import get_command
 
-from admin.cli.administration import DEFAULT_ADDRESS
 from admin.cli.main import app
 from admin.stack.submit_arguments import split_arguments
 from coordinator.config import CoordinatorConfig
@@ -29,6 +28,7 @@ from sinks.integrations import job as integrations
 from sinks.messages import job as messages
 from sluicemq.configuration.integrations.file import read_integrations
 from sluicemq.identity import settings as identity_settings
+from sluicemq.telemetry.addresses import ADMIN_ADDRESS
 from sluicemq.telemetry.settings import FORMAT_VARIABLE, LEVEL_VARIABLE, LISTEN_VARIABLE
 
 DEPLOY = Path(__file__).parents[3] / "deploy"
@@ -152,4 +152,4 @@ def gateway_ports() -> dict[str, int]:
 
 def admin_port() -> int:
     """The admin server's default port."""
-    return int(DEFAULT_ADDRESS.rpartition(":")[2])
+    return int(ADMIN_ADDRESS.rpartition(":")[2])
