@@ -27,7 +27,7 @@ from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.kafka_config.errors import KafkaIOError
 from sluicemq.kafka_io import Kafka
 from sluicemq.kafka_io.version_check import check_cluster, check_version
-from sluicemq.stores import StoreUrlError
+from sluicemq.stores import StoreUrlError, StoreVersionError
 from sluicemq.telemetry.background import exiting_on_failure
 from sluicemq.telemetry.health import CachedCheck, Failure
 from sluicemq.telemetry.jvm_signals import JVM_ERRORS, forwarding_sigterm
@@ -285,10 +285,10 @@ class _Running:
             self.fatal_error = None
             try:
                 self.supervisor.run()
-            except (SinkError, StoreUrlError) as error:
+            except (SinkError, StoreUrlError, StoreVersionError) as error:
                 _print_line(sys.stderr, f"The sink has stopped: {error}")
                 # In a malformed URL, the password may be anywhere.
-                self.fatal_error = str(error) if isinstance(error, SinkError) else _BAD_URL
+                self.fatal_error = _BAD_URL if isinstance(error, StoreUrlError) else str(error)
                 self.supervisor.progress.fail(self.fatal_error)
             else:
                 self._print_total()

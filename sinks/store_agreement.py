@@ -1,7 +1,5 @@
 """Keeps the session sink to the cluster's store, and gives that store its id back after it was emptied."""
 
-import logging
-
 from sinks.errors import LogUnavailableError, SinkFailedError
 from sinks.persisted.store import StoreSettings
 from sluicemq.contracts.kafka_topics import KafkaTopics
@@ -14,8 +12,6 @@ from sluicemq.kafka_io.offsets import Offsets
 from sluicemq.kafka_io.settings_log import SettingsLog
 from sluicemq.stores.store_id import IdentifiedStore
 
-_log = logging.getLogger(__name__)
-
 
 class StoreAgreement:
     """Asks Kafka only at first, and when the store's id changes."""
@@ -27,34 +23,29 @@ class StoreAgreement:
         self._store: IdentifiedStore | None = None
         self.sharing = Sharing()
         """The cluster's, once `verify` has returned."""
-        self._is_checked = False
         self._store_id: str | None = None
 
-    def verify(self) -> str | None:
-        """Check the store, and return its id, if it has one. Blocks.
+    def verify(self) -> str:
+        """Check the store, and return its id. Blocks.
 
         Raises:
-            SinkFailedError: It is not the cluster's.
+            SinkFailedError: It is not the cluster's, or Kafka denies the access that would tell.
             LogUnavailableError, StoreUnavailableError: Kafka or the store does not answer.
         """
         store = self._store = self._store or IdentifiedStore(self._settings.open(), self._settings.url)
-        if self._is_checked and store.read_id() == self._store_id:
+        if self._store_id and store.read_id() == self._store_id:
             return self._store_id
         try:
             self._store_id = self._join(store)
-        except SettingsConflictError as error:
+        except (SettingsConflictError, KafkaAccessError) as error:
             raise SinkFailedError(str(error)) from None
-        except KafkaAccessError as error:
-            _log.warning("The sink cannot tell whether it has the cluster's store. %s", error)
-            self._store_id = store.identify(self._store_id) if self._store_id else store.read_id()
         except (KafkaNotReadyError, KafkaException) as error:
             raise LogUnavailableError(str(error)) from None
-        self._is_checked = True
         return self._store_id
 
     def _join(self, store: IdentifiedStore) -> str:
         if self._topics.states not in Offsets(self._kafka).topics():
-            raise KafkaAccessError(
+            raise LogUnavailableError(
                 f"{self._topics.states} is missing or hidden: create it, and grant Read on it"
             )
         log = SettingsLog(self._kafka, self._topics).read()

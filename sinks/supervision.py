@@ -135,6 +135,7 @@ class Supervisor:
             StoreAheadError: The store is ahead of Kafka.
             SinkFailedError: The query failed repeatedly, or the destination is not writable.
             StoreUrlError: The URL is invalid or unsupported.
+            StoreVersionError: The store is of another release.
             KafkaIOError: The cluster has another version, or denies reading it.
         """
         try:

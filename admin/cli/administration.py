@@ -131,6 +131,7 @@ def administration(
             cluster = ObservedCluster(
                 ClusterSettings(connection, topic_prefix, SinkUrls(store, message_store, statistics_store))
             )
+            cluster.sinks.check_versions()
             cluster.recent.start()
         services = Services(
             opened, clients=clients, cluster=cluster, audit_days=audit_days(), single_sign_on=single_sign_on

@@ -2,6 +2,7 @@
 
 import shlex
 import shutil
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -16,7 +17,7 @@ from admin.stack.spark_submit import submit_command, submit_environment
 from admin.stack.supervisor import Part
 from sluicemq.formats.archive import ArchiveFormat
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
-lazy from sluicemq.stores import StoreError, open_store
+lazy from sluicemq.stores import StoreError, StoreVersionError, open_store
 lazy from sluicemq.stores.historical import StatisticsStore
 lazy from sluicemq.stores.messages import MessageStore
 
@@ -93,13 +94,12 @@ def check_stores(store: str | None, message_store: str | None, statistics_store:
 
 
 def _open_stores(store: str | None, message_store: str | None, statistics_store: str | None) -> None:
+    kinds = ((open_store, store), (MessageStore, message_store), (StatisticsStore, statistics_store))
     try:
-        if store:
-            open_store(store).close()
-        if message_store:
-            MessageStore(message_store).close()
-        if statistics_store:
-            StatisticsStore(statistics_store).close()
+        for open_it, url in kinds:
+            if url:
+                with suppress(StoreVersionError):  # the upgrade, which comes later, converts or refuses it
+                    open_it(url).close()
     except StoreError as error:
         raise UsageError(f"The sink could not use that store: {error}.") from error
 

@@ -61,7 +61,7 @@ _KAFKA_STOP = (1.0, 8.0)
 _SLOW_ROUND_TRIP = 1.0
 _SUCCESSOR_ROUND_TRIP, _CATCH_UP_SECONDS = 0.2, 5.0
 """A successor's link is slow until the former dispatcher has had time to rejoin."""
-_DENIED = ("xdel", "pexpire")
+_DENIED = ("xdel", "xlen")
 """A batch needs one before it adds a client's messages with XADD, and the other afterwards."""
 _RETRY_SECONDS = 2.0
 _AIM_SECONDS = 3.0

@@ -8,8 +8,11 @@ from pathlib import Path
 
 import pytest
 
+from admin.kafka_topics import topic_administration
 from sinks.job import parse_arguments
 from sinks.persisted.store import StoreSettings
+from sluicemq.kafka_io import KafkaConnection
+from sluicemq.kafka_io.settings_log import SettingsLog
 from sluicemq.stores import Limits
 from tests.job_process import kill_jvm
 from tests.sinks.log import Log
@@ -20,6 +23,9 @@ from tests.sinks.running import stored, wait_for_end
 @contextmanager
 def job(log: Log, settings: StoreSettings, place: Path) -> Iterator[subprocess.Popen[str]]:
     """Run the session sink's job."""
+    with topic_administration(KafkaConnection(log.bootstrap)) as administration:
+        administration.create([topic for topic in log.topics.shared(1, 1) if topic.name == log.topics.states])
+    SettingsLog(log.bootstrap, log.topics).write_version()
     arguments = ["--kafka", log.bootstrap, "--topic-prefix", log.topics.prefix, "--interval-ms", "50"]
     with sink_process("sinks.job", arguments, place, {"SLUICEMQ_STORE": settings.url}) as process:
         yield process

@@ -13,6 +13,9 @@ import pytest
 from admin.cli.administration import LISTENING, administration
 from admin.errors import UsageError
 from admin.stack.ports import free_ports
+from sluicemq.stores import StoreVersionError
+from sluicemq.stores.schemas import SESSIONS
+from tests.admin.upgrade.old_databases import old_database
 from tests.sluicemq.telemetry.scraping import Scrape
 
 pytestmark = pytest.mark.integration
@@ -74,3 +77,10 @@ def test_an_invalid_listen_address_is_rejected(environment: dict[str, str]) -> N
 def test_invalid_cluster_options_are_rejected(tmp_path: Path, given: dict[str, str], says: str) -> None:
     with pytest.raises(UsageError, match=says):
         administration(f"sqlite:///{tmp_path}/identity.db", "127.0.0.1:0", "127.0.0.1:1", **given)
+
+
+def test_a_store_of_an_earlier_release_is_not_taken_for_an_outage(tmp_path: Path) -> None:
+    with old_database(store := f"sqlite:///{tmp_path}/store.db", SESSIONS, "0004"):
+        pass
+    with pytest.raises(StoreVersionError, match="cluster upgrade --stores-only --store"):
+        administration(f"sqlite:///{tmp_path}/identity.db", "127.0.0.1:0", "127.0.0.1:1", store=store)

@@ -13,12 +13,14 @@ from admin.errors import UsageError
 from admin.stack.data_folder import locked_data_folder
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.jars import delta_jars
-from admin.stack.sink import Sinks, sink_part
+from admin.stack.sink import Sinks, check_stores, sink_part
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.archive import ArchiveFormat
 from sluicemq.stores import open_store
 from sluicemq.stores.historical import StatisticsStore
 from sluicemq.stores.messages import MessageRange, MessageStore
+from sluicemq.stores.schemas import SESSIONS
+from tests.admin.upgrade.old_databases import old_database
 from tests.sinks.log import Log
 
 pytestmark = pytest.mark.integration
@@ -128,3 +130,10 @@ def test_the_message_stores_filters_reach_the_job(tmp_path: Path) -> None:
     with locked_data_folder(tmp_path) as data:
         part = sink_part(data, "k:1", Sinks(message_store="there", message_store_filters=("#",)))
     assert part.command[-1] == "--message-store-topic-filter=#"
+
+
+def test_a_store_of_an_earlier_release_is_left_to_the_upgrade(tmp_path: Path) -> None:
+    with old_database(url := f"sqlite:///{tmp_path}/store.db", SESSIONS, "0001"):
+        pass
+    with pytest.raises(UsageError, match="must begin with"):  # the next one is still checked
+        check_stores(url, "redis://unused", None)

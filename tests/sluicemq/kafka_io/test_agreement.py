@@ -180,16 +180,13 @@ def test_only_the_sink_takes_back_an_emptied_store(cluster, is_restarted):
     assert cluster.log().settings.get(STORE).emptied_at_ms
 
 
-def test_a_sink_without_read_access_warns_and_keeps_the_id(cluster, monkeypatch, caplog):
+def test_a_sink_without_read_access_stops(cluster, monkeypatch):
     def deny(_):
         raise KafkaAccessError("grant Read")
 
-    store_id, sink = cluster.join("a"), cluster.sink("a")
     monkeypatch.setattr(SettingsLog, "read", deny)
-    assert sink.verify() == store_id
-    assert "grant Read" in caplog.text
-    empty(StoreSettings(cluster.url("a")))
-    assert sink.verify() == cluster.store("a").read_id() == store_id
+    with pytest.raises(SinkFailedError, match="grant Read"):
+        cluster.sink("a").verify()
 
 
 @pytest.mark.parametrize("is_embedded", [True, False])
