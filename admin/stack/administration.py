@@ -12,7 +12,7 @@ from admin.stack.ports import free_ports, require_free
 from admin.stack.supervisor import Part
 from sluicemq.telemetry.addresses import address_text
 lazy from sluicemq.identity.database import open_database
-lazy from sluicemq.identity.errors import IdentityError
+lazy from sluicemq.identity.errors import DatabaseVersionError, IdentityError
 lazy from sluicemq.identity.users import Users
 
 STARTED = "LISTENING"
@@ -75,5 +75,7 @@ def _has_users(url: str) -> bool:
     try:
         with closing(open_database(url)) as database:
             return Users(database).count() > 0
+    except DatabaseVersionError:  # the stack upgrades it later, and the server then says if it has none
+        return True
     except IdentityError as error:
         raise UsageError(f"{error}.") from error

@@ -2,7 +2,7 @@
 
 DIR/lock           held while a stack runs on DIR; contains the supervisor's process id
 DIR/cluster.json   the Kafka cluster and topic prefix that the stored offsets refer to
-DIR/version        the cluster's version at the last start
+DIR/version        the version to which all data here has been upgraded
 DIR/ballast        space that a start on a full disk frees
 DIR/logs/          one file per component
 DIR/kafka/         the broker's data and settings
@@ -62,7 +62,7 @@ class DataFolder:
 
     @property
     def version(self) -> Path:
-        """A copy of the cluster's version, for the time before Kafka answers."""
+        """The file that `is_current` reads."""
         return self.path / "version"
 
     @property
@@ -122,11 +122,11 @@ class DataFolder:
 
     @property
     def is_current(self) -> bool:
-        """Whether its cluster is known to need no upgrade."""
-        return not self.has_run or (self.version.exists() and self.version.read_text() == str(VERSION))
+        """Whether what it holds is known to need no upgrade."""
+        return self.version.exists() and self.version.read_text() == str(VERSION)
 
     def note_current(self) -> None:
-        """Call it once the cluster has this release's version."""
+        """Call it for a new folder, and once all that it holds has been upgraded."""
         if not self.is_current:
             self.version.write_text(str(VERSION))
 

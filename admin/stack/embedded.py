@@ -32,14 +32,13 @@ from admin.stack.sink_announcement import announce_sinks
 from admin.stack.spark_cluster import SparkCluster
 from admin.stack.stack_kafka import StackKafka
 from admin.stack.stack_settings import record_settings
+from admin.stack.stack_upgrade import upgrade_stack
 from admin.stack.supervisor import Part, Supervisor
 from admin.stack.valkey import ValkeyServer
 from admin.stack.wheel import build_wheel
 from admin.topic_audit import DEFAULT_PARTITIONS
-from admin.upgrade.context import Cluster, Stores
-from admin.upgrade.data_folder import add_binding, router_checkpoint
-from admin.upgrade.upgrading import upgrade_cluster
-from sluicemq.contracts.cluster_version import VERSION
+from admin.upgrade.context import Stores
+from admin.upgrade.data_folder import add_binding
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.ordering import OrderingRules
 from sluicemq.contracts.sharing import Sharing
@@ -337,8 +336,7 @@ def embedded_stack(
             if own_store:
                 supervisor.start(own_store.prepare())
             cluster = launcher.start_spark_cluster(sinks) if options.spark_workers else None
-            stores = Stores(options.topic_prefix, sinks.store, url, sinks.message_store, sinks.statistics)
-            launcher.start_data_path(broker, mqtt, stores, cluster)
+            launcher.start_data_path(broker, mqtt, sinks.store, cluster)
             if data.integrations.exists():
                 forget_removed(stack_kafka, integrated.names if integrated else ())
             launcher.start_integrations(integration_parts)
@@ -472,7 +470,7 @@ class _Launcher:
         self,
         broker: KafkaBroker | None,
         mqtt: list[MqttAddress],
-        stores: Stores,
+        store: str | None,
         cluster: SparkCluster | None,
     ) -> None:
         """Start the broker, upgrade its data, start the router and the gateways, and wait until messages are routed."""
@@ -495,10 +493,9 @@ class _Launcher:
             supervisor.wait_for("kafka", kafka.STARTED, kafka.SECONDS_TO_START)
             _prepare_topics(self.kafka, options, self.partitions, self.on_event)
         report(f"Kafka is up on {bootstrap}")
-        store = stores.sessions
         if store is not None and options.store is None:
             supervisor.wait_for("valkey", valkey.STARTED, valkey.SECONDS_TO_START)
-        self._upgrade(stores)
+        self._upgrade(store)
         record_settings(
             self.kafka, self.data, store, options.gateway_settings, self.on_event, options.sharing
         )
@@ -527,12 +524,17 @@ class _Launcher:
             self.supervisor.wait_for(part.name, integrations.STARTED, integrations.SECONDS_TO_START)
             self.on_event(f"Component {part.name} is running; metrics {self.metrics.urls[part.name]}")
 
-    def _upgrade(self, stores: Stores) -> None:
-        own = self.kafka
-        cluster = Cluster(own.connection, own.topics, stores, router_checkpoint(self.data), own.overrides)
-        if upgrade_cluster(cluster, self.on_event):
-            self.on_event(f"The cluster now has version {VERSION}")
-        self.data.note_current()
+    def _upgrade(self, store: str | None) -> None:
+        options = self.options
+        given = Stores(
+            options.topic_prefix,
+            options.store,
+            options.database,
+            options.message_store,
+            options.statistics_store,
+        )
+        valkey_url = store if options.store is None else None
+        upgrade_stack(self.kafka, self.data, given, valkey_url, self.on_event)
 
     def _start_router(self, name: str, cluster: SparkCluster | None) -> None:
         options = self.options

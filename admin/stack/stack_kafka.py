@@ -143,6 +143,7 @@ def bind_data_folder(data: DataFolder, cluster_id: str | None, prefix: str) -> N
             )
     else:
         data.bind(cluster_id, prefix)
+        data.note_current()
 
 
 def _binding(data: DataFolder) -> tuple[str | None, str]:
