@@ -3,6 +3,7 @@
 import re
 from dataclasses import replace
 
+from edge.gateway import gateway
 from edge.gateway.access import access
 from sluicemq.formats.mount_points import MountPoint
 from sluicemq.formats.system_topics import PRESENCE
@@ -47,7 +48,7 @@ def mount_clients(mount_point_of, application_clients, login_of=without_rules):
         async def close(self):
             pass
 
-    access.open_access = lambda _url, *others: access.Access(Chain([Provider()]), None, *others)
+    gateway.open_access = lambda _url, *others: access.Access(Chain([Provider()]), None, *others)
 
 
 def in_password(attempt):
