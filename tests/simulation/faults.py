@@ -14,16 +14,18 @@ from admin.cluster.states import ALIVE
 from coordinator.fencing import node_transactional_id
 from edge.client import Client, ConnectionLostError
 from edge.mqtt.packets import Connect, Subscription
+from sluicemq.contracts.cluster_version import UNNUMBERED
 from sluicemq.contracts.state_record import GatewayState
 from sluicemq.contracts.trace_record import TraceSwitch, encode_switch
 from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.mount_points import MountPoint
 from sluicemq.formats.system_topics import PRESENCE
 from sluicemq.kafka_io import KafkaException
+from sluicemq.kafka_io.settings_log import SettingsLog
 from sluicemq.kafka_io.writing import Writer
 from tests.chaos.context import until
 from tests.chaos.history import EDGE, GATEWAY, KAFKA, NEVER, ROUTER, SINK, STORE, Failure
-from tests.simulation import retention, store
+from tests.simulation import retention, store, upgrading
 from tests.simulation.cluster import KAFKA as KAFKA_ADDRESS
 from tests.simulation.growing import try_to_grow
 from tests.simulation.kafka.broker import broker
@@ -360,6 +362,49 @@ async def grow(stage):
         for component in (router, *nodes):
             component.restart_seconds = 1.0
             cluster.launch(component.name)
+
+
+@fault(weight=0.0)
+async def upgrade(stage):
+    """The cluster is stopped, upgraded and started. The spooling edge stays up, and is upgraded some time later."""
+    cluster, context = stage.cluster, stage.context
+    *edges, site = cluster.edges
+    roles = dict.fromkeys(edges, EDGE) | dict.fromkeys((*cluster.gateways, *cluster.coordinators), GATEWAY)
+    stopped = [cluster.components[name] for name in (*roles, "router", "sink")]
+    async with AsyncExitStack() as paused:
+        await paused.enter_async_context(stage.failing(EDGE, site, "stays at an earlier version"))
+        upgrading.make_older(stage.process(site))
+        for component in stopped:
+            name, process = component.name, component.process
+            component.restart_seconds = None
+            if name in roles:
+                how = stage.failing(roles[name], name, "gets SIGTERM", only_delays=True)
+                await paused.enter_async_context(how)
+                send_signal(process, signal.SIGTERM)
+            else:
+                await paused.enter_async_context(
+                    stage.failing(ROUTER if name == "router" else SINK, name, "is killed")
+                )
+                process.kill()
+            async with context.expecting(f"{name} to stop"):
+                await until(lambda process=process: process.is_dead)
+        await asyncio.to_thread(SettingsLog(KAFKA_ADDRESS, cluster.topics).write_version, UNNUMBERED)
+        cluster.launch(early := stage.node(GATEWAY))
+        async with context.expecting(f"{early} to exit, because the cluster is not upgraded"):
+            await until(lambda: stage.process(early).is_dead)
+        assert "sluicemq cluster upgrade" in cluster.crashes.pop()
+        await asyncio.to_thread(upgrading.upgrade, KAFKA_ADDRESS, cluster.topics)
+        for component in stopped:
+            component.restart_seconds = 1.0
+            cluster.launch(component.name)
+        async with context.expecting(f"{site} to be refused"):
+            while not await asyncio.to_thread(upgrading.is_refused, KAFKA_ADDRESS, cluster.topics, site):  # noqa: ASYNC110
+                await asyncio.sleep(1.0)
+        await stage.hold(site)
+        older = stage.process(site)
+        send_signal(older, signal.SIGTERM)
+        async with context.expecting(f"{site} to stop"):
+            await until(lambda: older.is_dead)
 
 
 @background

@@ -66,6 +66,25 @@ def _follows_half_a_queue(_scenario, run, violation):
     return False
 
 
+def _counts_what_an_unserved_edge_delivered(scenario, run, violation):
+    counts = re.search(r"store has counted (\d+), but at most (\d+)", violation.text)
+    if counts is None or "upgrade" not in scenario.faults:
+        return False
+    unserved = [failure for failure in run.history.failures if failure.component == scenario.spooling_edge][
+        -1
+    ]
+    delivered = sum(
+        max(unserved.began_at, connection.accepted_at)
+        < arrival.at
+        < min(unserved.ended_at, connection.ended_at)
+        for session in run.history.sessions
+        for connection in session.connections
+        if session.is_persistent and connection.node == unserved.component
+        for arrival in session.arrivals
+    )
+    return int(counts[1]) - int(counts[2]) <= delivered
+
+
 def _published(run, name):
     topic, _, number = name.partition("#")
     return run.history.published[topic][int(number)]
@@ -87,6 +106,12 @@ KNOWN_FAULTS = {
         "While no coordinator runs, a publisher that moves to a spooling edge overtakes its earlier messages.",
         (),  # It is rare. Seed 5341 finds it at commit bad647dd.
         _is_overtaken_through_an_offline_edge,
+    ),
+    "late-acknowledgements-counted": KnownFault(
+        "An edge delivers a full queue while no coordinator runs. The next forwarder counts those messages as "
+        "dropped before their acknowledgements have left the uplink.",
+        (),  # It is rare. Seed 33 finds it at the commit that added this entry.
+        _counts_what_an_unserved_edge_delivered,
     ),
     "half-queue-unseen": KnownFault(
         "Live messages fill half of a queue and pass a retained copy. The verdict allows that, but counts only those "

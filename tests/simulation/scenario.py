@@ -24,7 +24,8 @@ _GROWING_SHARE = 0.1
 _TENANTS_SHARE = 0.1
 _LOGINS_SHARE = 0.25
 _OFFLINE_SHARE = 0.5
-"""Of the seeds with a spool."""
+_UPGRADE_SHARE = 0.2
+"""Both are of the seeds with a spool."""
 _QUEUED_BYTES = 120
 """For each message: a little more than it counts."""
 
@@ -84,6 +85,8 @@ def scenario_of(seed):
     faults = random("faults").choices(possible, weights, k=random("fault count").choice((0, 1, 1, 2, 2, 3)))
     if "spool" in features and random("offline_site").random() < _OFFLINE_SHARE:
         faults.append("offline_site")
+    if "spool" in features and random("upgrade").random() < _UPGRADE_SHARE:
+        faults.append("upgrade")
     if random("grow").random() < _GROWING_SHARE:
         faults.append("grow")
     background = [name for name in BACKGROUND if random(name).random() < 0.35]
