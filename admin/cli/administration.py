@@ -1,10 +1,8 @@
 """`sluicemq admin`: serve the web console and HTTP API."""
 
-from __future__ import annotations
-
 import json
 from contextlib import ExitStack
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
@@ -20,23 +18,20 @@ from admin.cli.kafka_options import (
 )
 from admin.cli.telemetry import ListenMetrics, LogFormatName, LogLevelName, read_telemetry
 from admin.errors import AdminError, UsageError
-from sluicemq.configuration.sections.shared import AdminSection
-from sluicemq.configuration.startup import configured_text
-from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.kafka_config.connection import CONFIG_VARIABLE
-from sluicemq.kafka_io import KafkaConnection
-from sluicemq.kafka_io.version_check import exiting_on_other_version
-from sluicemq.stores.errors import StoreUrlError
-from sluicemq.telemetry.addresses import http_url
-from sluicemq.telemetry.health import CachedCheck
-from sluicemq.telemetry.logs import configure_logs
-from sluicemq.telemetry.server import serving
+from sluicemq.telemetry.addresses import ADMIN_ADDRESS, http_url
+lazy from admin.clients.administered import AdministeredClients, open_clients
+lazy from sluicemq.configuration.startup import configured_text
+lazy from sluicemq.formats.errors import ContractError
+lazy from sluicemq.kafka_config.connection import CONFIG_VARIABLE
+lazy from sluicemq.kafka_io import KafkaConnection
+lazy from sluicemq.kafka_io.version_check import exiting_on_other_version
+lazy from sluicemq.stores.errors import StoreUrlError
+lazy from sluicemq.stores.open import open_store, require_known_scheme
+lazy from sluicemq.telemetry.health import CachedCheck
+lazy from sluicemq.telemetry.logs import configure_logs
+lazy from sluicemq.telemetry.server import serving
 
-if TYPE_CHECKING:
-    from admin.clients.administered import AdministeredClients
-
-DEFAULT_ADDRESS: str = AdminSection.model_fields["listen"].default
 LISTENING = "LISTENING"
 """Prefix of the stdout line that announces the URL as JSON."""
 
@@ -49,7 +44,7 @@ def administration(
             envvar="SLUICEMQ_ADMIN_LISTEN",
             help="Listen address. Beyond loopback, put a TLS proxy in front.",
         ),
-    ] = DEFAULT_ADDRESS,
+    ] = ADMIN_ADDRESS,
     kafka: Annotated[
         str | None,
         typer.Option(
@@ -175,9 +170,6 @@ def _open_clients(kafka: KafkaConnection, prefix: str, store: str | None) -> Adm
     Raises:
         UsageError: The prefix or the store URL is invalid.
     """
-    from admin.clients.administered import open_clients
-    from sluicemq.stores.open import open_store, require_known_scheme
-
     try:
         if store is None:
             return open_clients(kafka, prefix, None)

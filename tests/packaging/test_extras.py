@@ -25,6 +25,7 @@ class Installed(PathFinder):
         return super().find_spec(name, path, target)
 
 sys.meta_path[:] = [BuiltinImporter, FrozenImporter, Installed]
+sys.set_lazy_imports_filter(lambda *_: False)  # A lazy import needs its package too.
 for name in sys.argv[2:]:
     importlib.import_module(name)
 """

@@ -1,6 +1,7 @@
 """The command's help, error messages and exit statuses."""
 
 import socket
+import subprocess
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -87,6 +88,14 @@ def test_gateway_rejects_an_invalid_node_id(
 ) -> None:
     assert command(monkeypatch, "gateway", "--node", "a b", "--kafka", "127.0.0.1:1") == 2
     assert "node id 'a b'" in capsys.readouterr().err
+
+
+def test_the_help_loads_no_large_library() -> None:
+    """It imports every command. A default value or a dataclass's annotation can undo a lazy import."""
+    words = [sys.executable, "-X", "importtime", "-m", "sluicemq", "--help"]
+    timings = subprocess.run(words, capture_output=True, text=True, check=True).stderr
+    loaded = {line.rpartition("|")[2].strip() for line in timings.splitlines()}
+    assert loaded & {"typer", "sqlalchemy", "kafka", "pydantic", "httpx"} == {"typer"}
 
 
 def test_gateway_uses_the_listen_options(monkeypatch: pytest.MonkeyPatch) -> None:
