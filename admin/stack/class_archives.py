@@ -5,6 +5,8 @@ named after its Java installation and class path. A JVM starts normally if its a
 
 `python -m admin.stack.class_archives` (part of `make venv`) creates them by running the broker and the router once on
 an empty topic.
+
+An AOT cache (JEP 483) needs the same training runs, takes twice the CPU to build, and starts Kafka no faster.
 """
 
 import os
