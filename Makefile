@@ -70,7 +70,7 @@ test-hosts: $(INSTALLED) $(JARS) ## Run the deployment files on several test hos
 simulate: $(INSTALLED)-test ## Run the whole cluster in one process, under seeded faults
 	@$(BIN)/python -m tests.simulation $(SIMULATE_ARGS)
 
-costs: $(INSTALLED)-test ## Count the calls, Kafka records and requests that each operation costs
+costs: $(INSTALLED)-test ## Count the Kafka records, Kafka requests and store calls of each operation
 	@$(BIN)/python -m tests.simulation.costs $(COSTS_ARGS)
 
 docs: $(INSTALLED) ## Regenerate the references

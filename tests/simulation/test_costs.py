@@ -3,6 +3,7 @@
 import json
 import subprocess
 import sys
+from itertools import product
 
 import pytest
 
@@ -13,17 +14,16 @@ SEEDS = (0, 1, 2)
 """The size of a batch depends on the order of events, which any change can shift. A real rise shows in each order."""
 
 
-def risen_counts(root, seed):
-    command = [sys.executable, "-m", "tests.simulation.costs", "--json", "--seed", str(seed)]
+def risen_counts(root, seed, only=""):
+    """By operation, the names of the counts that are above the table's."""
+    command = [sys.executable, "-m", "tests.simulation.costs", "--json", "--seed", str(seed), "--only", only]
     lines = subprocess.check_output(command, cwd=root, text=True).splitlines()
     counted = {costs.pop("operation"): costs for costs in map(json.loads, lines)}
-    recorded = table.read()
+    recorded = {operation: costs._asdict() for operation, costs in table.read().items() if only in operation}
     assert counted.keys() == recorded.keys()
     return {
-        (operation, name)
+        operation: {name for name, before in costs.items() if counted[operation][name] > TOLERANCE * before}
         for operation, costs in recorded.items()
-        for name, before in costs._asdict().items()
-        if counted[operation][name] > TOLERANCE * before
     }
 
 
@@ -31,7 +31,7 @@ def risen_counts(root, seed):
 def test_no_count_has_risen(pytestconfig):
     first, *others = SEEDS
     risen = risen_counts(pytestconfig.rootpath, first)
-    for seed in others:
-        if risen:
-            risen &= risen_counts(pytestconfig.rootpath, seed)
-    assert not risen, "Find the cause with `make costs COSTS_ARGS='--top 50'`: see docs/development/costs.md"
+    for operation, seed in product(risen, others):
+        if risen[operation]:
+            risen[operation] &= risen_counts(pytestconfig.rootpath, seed, operation)[operation]
+    assert not any(risen.values()), f"{risen}: see docs/development/costs.md"

@@ -260,7 +260,7 @@ class Fanout:
                 subscription, ids = merged
             if subscription.qos:
                 return  # the session's log delivers it
-        qos = record.qos if record.qos < subscription.qos else subscription.qos  # `min` is a call
+        qos = min(record.qos, subscription.qos)
         move = connection.move
         if (
             move is not None

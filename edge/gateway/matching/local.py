@@ -73,10 +73,7 @@ class Subscription:
 
     def is_newer_than(self, partition: int, offset: int) -> bool:
         """Whether the message at this position in `tbmq.msg.all` predates the subscription."""
-        floors = self.floors
-        if partition < len(floors):  # saves a call for each delivery
-            return offset <= floors[partition]
-        return includes(floors, partition, offset)
+        return includes(self.floors, partition, offset)
 
 
 FindSubscriptions = Callable[[str | None, str], Mapping[str, Subscription]]

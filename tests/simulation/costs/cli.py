@@ -15,7 +15,7 @@ from tests.simulation.seed import prepare
 def _parser():
     parser = argparse.ArgumentParser("make costs COSTS_ARGS=", description="Count what each operation costs.")
     parser.add_argument("--only", default="", metavar="TEXT", help="the operations whose names contain this")
-    parser.add_argument("--top", type=int, default=0, metavar="N", help="list the N most called functions")
+    parser.add_argument("--topics", action="store_true", help="list the records by Kafka topic")
     parser.add_argument("--seed", type=int, default=0, help="another order of events")
     parser.add_argument("--write", action="store_true", help=f"record the counts in {table.PAGE.name}")
     parser.add_argument("--json", action="store_true", help="print a line of JSON for each operation")
@@ -45,7 +45,7 @@ def _count_and_exit(operation, given):
     except BaseException:
         traceback.print_exc()
         real_exit(1)
-    totals = work.calls.total(), work.records.total(), work.kafka_requests, work.store_calls
+    totals = work.records.total(), work.kafka_requests, work.store_calls
     costs = table.Costs(*(total / times for total in totals))
     if given.write:
         table.write(operation, costs)
@@ -53,7 +53,7 @@ def _count_and_exit(operation, given):
         lines = [json.dumps({"operation": operation, **costs._asdict()})]
     else:
         counts = (f"{table.shown(count)} {name.replace('_', ' ')}" for name, count in costs._asdict().items())
-        details = [*work.calls.most_common(given.top), *work.records.most_common(given.top)]
+        details = work.records.most_common() if given.topics else []
         lines = [f"{operation}: {', '.join(counts)}"]
         lines += [f"{count / times:9.2f}  {name}" for name, count in details]
     output.write("".join(f"{line}\n" for line in lines))
