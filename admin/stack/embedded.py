@@ -303,7 +303,7 @@ def embedded_stack(
         broker, stack_kafka = _kafka(options, data)
         if options.disk_reserve:
             make_room(data, options.disk_reserve, stack_kafka.overrides, on_event)
-        add_binding(data)
+        add_binding(data.path)
         stack_kafka.claim(data)
         own_store = None
         if options.persistence and options.store is None:

@@ -37,7 +37,7 @@ def upgrade_stack(
     if version == VERSION and data.is_current and given == Stores(given.prefix):
         return
     stores = replace(given, sessions=valkey_url or given.sessions)
-    cluster = Cluster(kafka.connection, kafka.topics, stores, router_checkpoint(data), kafka.overrides)
+    cluster = Cluster(kafka.connection, kafka.topics, stores, router_checkpoint(data.path), kafka.overrides)
     if upgrade_cluster(cluster, on_event):
         on_event(f"The cluster now has version {VERSION}")
     upgrade_stores(Stores(given.prefix, identity=data.identity, statistics=data.statistics), on_event)

@@ -18,6 +18,7 @@ from sluicemq.contracts.subscription_record import DEVICE_KIND, SubscriptionReco
 from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.headers import Headers
 from sluicemq.kafka_io.clients import new_producer
+from sluicemq.kafka_io.settings_log import SettingsLog
 from sluicemq.kafka_io.topics import partition_counts
 
 NODES = ("gw1", "gw2")
@@ -32,6 +33,7 @@ def create_topics(kafka: str) -> None:
     with topic_administration(kafka) as administration:
         own = [topic for node in NODES for topic in TOPICS.of_node(node)]
         administration.create([*shared_topics(TOPICS, {}, 1), *own])
+    SettingsLog(kafka, TOPICS).write_version()
 
 
 def store_fleet(folder: Path, name: str, size: int) -> None:

@@ -9,6 +9,7 @@ from admin.cluster.cluster import ClusterSettings, open_cluster
 from admin.kafka_topics import topic_administration
 from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
 from sluicemq.kafka_io.clients import new_producer
+from sluicemq.kafka_io.settings_log import SettingsLog
 from sluicemq.stores.messages import MessageRange, MessageStore
 from tests.sinks.process import sink_process, wait_until_started
 from tests.sluicemq.stores.servers import eventually
@@ -24,6 +25,7 @@ def test_sink_and_status_outlast_a_frozen_broker(secured_cluster, unique, tmp_pa
     kafka = secured_cluster.restricted(topics.prefix)
     with topic_administration(secured_cluster.connection) as administration:
         administration.create([KafkaTopic(topics.publishes, PARTITIONS), KafkaTopic(topics.states, 1)])
+    SettingsLog(kafka, topics).write_version()
     producer = new_producer(kafka)
 
     def publish_and_wait(number):
