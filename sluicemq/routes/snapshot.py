@@ -21,7 +21,7 @@ FORMAT = 4
 STREAM_ROWS = BLOCK_ROWS
 """Rows in a record batch."""
 STALE_SECONDS = 12 * 3600
-"""Tombstones are retained for a day (contracts.kafka_topics), so an older snapshot could miss one. Half of that allows
+"""Tombstones are retained for a day, so an older snapshot could miss one. Half of that allows
 for clock skew.
 """
 _META = b"sluicemq"

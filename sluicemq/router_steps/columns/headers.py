@@ -22,7 +22,7 @@ def publisher_headers(headers: Column) -> Column:
 
 
 def probing_node(headers: Column) -> Column:
-    """The node in a probe's first header (contracts.probe_record.encode_headers); null if that is not `node`."""
+    """The node in a probe's first header (sluicemq.contracts.probe_record); null if that is not `node`."""
     first = F.try_element_at(headers, F.lit(1))
     return F.when(first["key"] == h.NODE, first["value"].cast("string"))
 
