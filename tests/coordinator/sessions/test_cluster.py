@@ -244,7 +244,7 @@ async def test_concurrent_connects_leave_one_connection(
 async def test_a_gateway_without_a_store_offers_no_sessions(
     start: Starting, unique: Callable[[str], str], caplog: pytest.LogCaptureFixture
 ) -> None:
-    gateway, address = await start("gw1", persistence_store=None)
+    gateway, address = await start("gw1", store=None)
     name = unique("n")
     client = await join(address, name, 60)
     assert client.connected.result().properties.session_expiry_interval == 0
