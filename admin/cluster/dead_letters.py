@@ -94,8 +94,8 @@ class DeadLetters:
         with self._kafka_errors():
             if self._topic not in self._offsets.topics():
                 raise NotFoundError(
-                    f"no dead letters are kept for {self._name!r}: name a bridge or webhook whose worker, of "
-                    "version 0.4.0 or later, has run within the last 7 days"
+                    f"no dead letters are kept for {self._name!r}: name a bridge or webhook whose worker has "
+                    "run within the last 7 days"
                 )
             return range(self._offsets.starts(self._topic, 1)[0], self._offsets.end(self._topic))
 

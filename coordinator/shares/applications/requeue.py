@@ -1,15 +1,9 @@
 """Addresses a message that a member was not sent to its shared-subscription topic, marked for its group."""
 
-import time
-from itertools import count
-
 from coordinator.context import CoordinatorContext
 from sluicemq.contracts.application_shares import source_of
 from sluicemq.contracts.link.application_shares import parse_group
 from sluicemq.contracts.shared_record import RecordHeaders, encode_dispatched
-
-# Ascending ids, which are not taken for duplicates.
-_IDS = count(time.time_ns() // 1_000)
 
 
 def returned_record(
@@ -17,4 +11,5 @@ def returned_record(
 ) -> tuple[str, RecordHeaders]:
     """The Kafka topic and the headers with which a message returns to its group, whose name is the key."""
     topic = context.topics.application_share(parse_group(group).filter)
-    return topic, encode_dispatched(headers, source_of("", context.node, 0), next(_IDS), group)
+    # It is written once, so no reader deduplicates it, and its offset can be any.
+    return topic, encode_dispatched(headers, source_of("", context.node, 0), 0, group)

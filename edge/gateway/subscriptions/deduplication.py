@@ -3,12 +3,9 @@
 The records of one source partition reach a node in order, so one at or below the highest offset taken for its
 (source partition, filter) is a duplicate. A newly held filter starts at the highest known offsets, so that a replay
 delivers nothing older than the subscription.
-
-A rule's output has its own source partitions (`contracts.routed_record`) and directly follows its input. Until a filter
-has had such a record, the input's partition decides.
 """
 
-from sluicemq.contracts.routed_record import is_of_rule, partition_at_source
+from sluicemq.contracts.routed_record import is_of_rule
 
 
 class DeduplicationOffsets:
@@ -29,7 +26,7 @@ class DeduplicationOffsets:
 
     def see(self, partition: int, offset: int) -> None:
         """Note an offset that the router has passed. Later subscriptions start after it."""
-        if is_of_rule(partition):
+        if is_of_rule(partition):  # from a queue that a release up to 0.6.0 has written
             return
         if offset > self._seen.get(partition, -1):
             self._seen[partition] = offset
@@ -63,8 +60,6 @@ class DeduplicationOffsets:
     def take(self, partition: int, offset: int, filter: str) -> bool:
         """Whether a record for a held filter is new; if so, advance the filter's offset."""
         highest = self._highest(partition, filter)
-        if highest is None and is_of_rule(partition):
-            highest = (self._highest(partition_at_source(partition), filter) or 0) - 1
         if (highest is not None and offset <= highest) or offset < self._routed.get(partition, 0):
             return False
         self._taken.setdefault(filter, {})[partition] = offset

@@ -50,7 +50,8 @@ class _Slot[State: PartitionState]:
     positions: Positions | None = None
     copied_offset: int | None = None
     loaded_at: TopicPartition | None = None
-    """Its position, until a transaction has stored a copy. An earlier release has stored none."""
+    """Its position, until a transaction has committed it. So an idle partition gets its expired offset back, and the
+    records that retention has deleted before it are counted once."""
     records: list[Message] = field(default_factory=list)
     end: int | None = None
     """What has been polled for the next batch."""

@@ -1,4 +1,4 @@
-"""Every part of a gateway that writes or searches `tbmq.msg.all` follows the stored ordering rules."""
+"""Every part of a gateway that writes `tbmq.msg.all` follows the stored ordering rules."""
 
 import pytest
 
@@ -11,7 +11,7 @@ from sluicemq.contracts.session_record import StoredWill
 from sluicemq.contracts.will_record import Will as WillRecord
 from sluicemq.kafka_io.ordering import propose_rules
 from sluicemq.kafka_io.transactions import fencing_producer, transaction
-from tests.coordinator.publishing.test_batch_publisher import batch_publisher, begun_exchanges, records
+from tests.coordinator.publishing.test_batch_publisher import batch_publisher, records
 from tests.live.peers import V3_1_1, Peer, eventually
 
 pytestmark = [pytest.mark.integration, pytest.mark.simulated]
@@ -43,7 +43,6 @@ async def test_publishes_delayed_messages_wills_and_qos_2_agree(cluster, start, 
     await eventually(lambda: gateway.counters.delayed_published, "the delayed message")
     await eventually(lambda: DEATH in published(cluster), "the will")
     assert published(cluster) == expected
-    assert [exchange.source_partition for exchange in begun_exchanges(cluster)] == [expected[DATA]]
 
 
 def test_a_lost_gateways_will_is_written_by_the_rule(cluster):

@@ -57,17 +57,10 @@ def test_a_filter_that_nobody_holds_costs_nothing(offsets: DeduplicationOffsets)
     assert len(offsets) == 0
 
 
-def test_a_rules_output_is_not_a_duplicate_of_its_input() -> None:
-    offsets, made = DeduplicationOffsets(), RULES + RULE_STRIDE + 2
+def test_a_rules_output_in_an_old_queue_moves_no_floor() -> None:
+    offsets = DeduplicationOffsets()
     offsets.see(2, 9)
-    offsets.hold("#")
-    assert not offsets.take(made, 8, "#")  # its input predates the subscription
-    assert offsets.take(2, 10, "#")
-    assert offsets.take(made, 10, "#")
-    assert not offsets.take(made, 10, "#")
-    assert not offsets.take(made, 9, "#")
-    assert offsets.take(2, 11, "#")
-    offsets.see(made, 11)
+    offsets.see(RULES + RULE_STRIDE + 2, 11)
     assert offsets.floors() == (-1, -1, 9)
 
 

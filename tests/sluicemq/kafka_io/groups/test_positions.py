@@ -33,7 +33,7 @@ class Reader(GroupRole):
         return 0.02
 
 
-def test_an_earlier_release_s_offset_is_copied_and_a_gap_counts_once(kafka, unique):
+def test_an_idle_partitions_offset_is_copied_and_a_gap_counts_once(kafka, unique):
     def resume_and_expire():
         worker = GroupWorker(spec, reader := Reader())
         worker.start()
