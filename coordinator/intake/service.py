@@ -94,7 +94,7 @@ class Intake(GroupRole[IntakePartition]):
 
     @override
     def load(self, takeover: Takeover) -> IntakePartition:
-        return IntakePartition(takeover, self._topics, self._new_uplink, self._publisher.prepare_retained)
+        return IntakePartition(takeover, self._topics, self._new_uplink, self._publisher.hooks.records_of)
 
     def has_first_partition(self) -> bool:
         """True on one coordinator of the cluster, except during a handover. Any thread may call it."""

@@ -1,7 +1,7 @@
 """Publishes messages in Kafka transactions: retained, persistent QoS 2, wills, due delayed, and those of the intake.
 
 A message's retained record and the events of its QoS 2 exchange are part of the same transaction (I5, I9).
-While there are transformations, the router hands back the value to retain instead (ADR 64).
+While there are transformations, the router hands back the value to retain instead (hooked_retention.py).
 """
 
 from collections.abc import Callable, Hashable, Sequence
@@ -10,6 +10,7 @@ from functools import partial
 from coordinator.context import CoordinatorContext
 from coordinator.publishing.delayed_publisher import DelayedPublisher, SpooledMessage
 from coordinator.publishing.delayed_quota import delayed_bytes
+from coordinator.publishing.hooked_retention import HookedRetention
 from coordinator.publishing.records import (
     HookedMessage,
     Prepared,
@@ -21,7 +22,7 @@ from coordinator.retained.quota import RetainedQuota
 from coordinator.subscriptions.pending_routes import RoutesTooLargeError
 from coordinator.subscriptions.route_headers import Header, RouteHeaders, RouteWaits
 from sluicemq.contracts import retained_record, session_event
-from sluicemq.contracts.hooked_record import PASSED_PREFIX, HookedRecord, Notice, is_transformable, moved_away
+from sluicemq.contracts.hooked_record import PASSED_PREFIX, Notice
 from sluicemq.contracts.link.port import InboundMessage, Result
 from sluicemq.contracts.link.publishing import DELAYED_QUOTA_EXCEEDED, RETAINED_QUOTA_EXCEEDED
 from sluicemq.contracts.record_sizes import ENVELOPE_BYTES, packet_limit, record_bytes
@@ -54,7 +55,7 @@ class BatchPublisher:
         delaying: DelayedPublisher,
         retained: RetainedQuota,
     ) -> None:
-        self._context = context
+        self.hooks = HookedRetention(context, retained)
         self._kafka = context.kafka
         self._topics = context.topics
         self._partitioner = context.partitioner
@@ -111,7 +112,7 @@ class BatchPublisher:
                     delayed, delayed_size = wanted
             elif isinstance(routes, RoutesTooLargeError):
                 outcomes.append(self._after_waiting(message, key_of(index), routes) if key_of else None)
-            elif message.retain and not self._admit(message):
+            elif message.retain and not self.hooks.admit(message):
                 outcomes.append(RETAINED_QUOTA_EXCEEDED)
             else:
                 read = self._routes.subscriptions_read if message.retain else None
@@ -120,28 +121,8 @@ class BatchPublisher:
                 )
         return outcomes
 
-    def prepare_retained(self, hooked: HookedRecord) -> list[RetainedRecord]:
-        """The records that store what the transformations have made of a value; none if the quota has no room."""
-        result = hooked.result
-        if hooked.reviewed_topic is not None:
-            view = self._retained.view
-            reviewed = view.get(hooked.reviewed_topic)
-            if reviewed is None or (reviewed.partition, reviewed.offset) != (result.partition, result.offset):
-                return []  # it has been replaced or deleted meanwhile
-            if hooked.reviewed_topic == result.topic:
-                return [result]  # it has its room, which a full quota must not take away
-            deletion = moved_away(result, hooked.reviewed_topic)
-            if (present := view.get(result.topic)) is not None and not view.withholds(present):
-                return [deletion]
-            return [deletion, result]
-        if self._is_overtaken(result):
-            return []
-        message = HookedMessage(hooked)
-        self._admit(message)
-        return [result] if message.retain else []
-
     def write_retained(self, transaction: Transaction, records: Sequence[RetainedRecord | Notice]) -> None:
-        """Add notices, and the result of `prepare_retained`, to an open transaction."""
+        """Add notices, and the result of `hooks.records_of`, to an open transaction."""
         for record in records:
             if isinstance(record, Notice):
                 self._notify(transaction, record, None)
@@ -167,7 +148,9 @@ class BatchPublisher:
             if delivered:
                 delivered(index, error, record)
 
-        left_to_hooks = {index for index, publish in enumerate(prepared) if self._is_left_to_hooks(publish)}
+        left_to_hooks = {
+            index for index, publish in enumerate(prepared) if self.hooks.is_left_to_hooks(publish)
+        }
         for index, publish in enumerate(prepared):
             report = partial(delivered, index) if delivered else None
             if publish.subscriptions_read:
@@ -207,34 +190,13 @@ class BatchPublisher:
         key, headers = notice.encode()
         transaction.produce(self._topics.retained, None, key, headers, on_delivery=report)
 
-    def _is_overtaken(self, result: RetainedRecord) -> bool:
-        """Whether it is from before partitions were added, and its topic has a value from afterwards."""
-        present = self._partitioner.partition(result.topic.encode())
-        stored = self._retained.view.winner(result.topic) if result.partition != present else None
-        return stored is not None and stored.partition == present
-
-    def _admit(self, message: InboundMessage) -> bool:
-        stamp = message.stamp if isinstance(message, HookedMessage) else None
-        return self._retained.admit(message, original_bytes=stamp.size if stamp else 0)
-
-    def _may_have_transformations(self) -> bool:
-        if self._retained.allowance.is_loading:  # the announcement is in the log that is being loaded
-            return self._topics.hooked in self._context.topic_cache.names
-        return bool(self._retained.view.transformations)
-
-    def _is_left_to_hooks(self, publish: Prepared) -> bool:
-        """Whether it is to be retained, but must pass transformations first."""
-        if not publish.subscriptions_read or not self._may_have_transformations():
-            return False
-        return is_transformable(publish.message.topic) and not isinstance(publish.message, HookedMessage)
-
     def _after_waiting(
         self, message: InboundMessage, key: Hashable, error: RoutesTooLargeError
     ) -> Prepared | Result | None:
         waiting_since = self._waits.ended(key, error, is_retained=message.retain)
         if waiting_since is None:
             return None
-        if message.retain and not self._admit(message):
+        if message.retain and not self.hooks.admit(message):
             return RETAINED_QUOTA_EXCEEDED
         return without_routes(message, waiting_since)
 
