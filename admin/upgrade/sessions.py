@@ -11,18 +11,18 @@ from contextlib import closing
 from admin.formatting import counted
 from admin.upgrade.context import Cluster, Progress
 from admin.upgrade.old_sessions import OldPartition
+from admin.upgrade.producer import upgrade_producer
 from admin.upgrade.unconfirmed import Search
 from sluicemq.contracts.consumer_groups import sessions_group
-from sluicemq.kafka_io import Kafka, KafkaError, KafkaException, Message, Producer, TopicPartition
+from sluicemq.kafka_io import Message, TopicPartition
 from sluicemq.kafka_io.clients import new_consumer
 from sluicemq.kafka_io.groups.members import committed_offsets
 from sluicemq.kafka_io.groups.positions import Positions
 from sluicemq.kafka_io.offsets import Offsets
 from sluicemq.kafka_io.ranges import RangeReader
-from sluicemq.kafka_io.transactions import fencing_producer, transaction
+from sluicemq.kafka_io.transactions import transaction
 
 _PATIENCE = 120.0  # seconds; Kafka takes up to 40 to abort the transaction of a node that was killed
-_TRANSACTION_MS = 900_000  # Kafka's default limit; a partition can have many unread events
 
 
 def convert_sessions(cluster: Cluster, progress: Progress) -> None:
@@ -30,8 +30,7 @@ def convert_sessions(cluster: Cluster, progress: Progress) -> None:
     kafka = cluster.kafka
     topics = cluster.topics
     group = sessions_group(topics.prefix)
-    # First, because it ends the transaction of a run that was killed.
-    producer = _patient_producer(kafka, f"{topics.sessions}-upgrade")
+    producer = upgrade_producer(cluster)
     offsets = Offsets(kafka, committed=False)
     reader = RangeReader(kafka, timeout=_PATIENCE)
     positions = Positions(kafka, topics.positions, group, topics.session_requests)
@@ -73,12 +72,3 @@ def convert_sessions(cluster: Cluster, progress: Progress) -> None:
                 positions.write(opened, first_copy)
                 opened.send_offsets(first_copy, membership)
         progress(f"converted partition {number}")
-
-
-def _patient_producer(kafka: Kafka, transactional_id: str) -> Producer:
-    try:
-        return fencing_producer(kafka, transactional_id, timeout_ms=_TRANSACTION_MS)
-    except KafkaException as error:
-        if error.args[0].code() != KafkaError.INVALID_TRANSACTION_TIMEOUT:
-            raise
-    return fencing_producer(kafka, transactional_id)  # the brokers have a lower limit

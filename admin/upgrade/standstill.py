@@ -14,6 +14,7 @@ import msgspec
 from admin.errors import AdminError
 from admin.formatting import first_few
 from admin.upgrade.context import Cluster, Progress
+from admin.upgrade.producer import upgrade_producer
 from sluicemq.contracts.consumer_groups import sessions_group
 from sluicemq.contracts.link.envelope import read_envelope
 from sluicemq.contracts.link.leases import LONGEST_HEARTBEAT_SECONDS, Leave
@@ -60,6 +61,7 @@ class Standstill:
     """Its methods block, and raise `AdminError` if a component runs, or `KafkaException`."""
 
     def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
         self._kafka = cluster.kafka
         self._topics = cluster.topics
         self._offsets = Offsets(cluster.kafka, committed=False)
@@ -159,6 +161,7 @@ class Standstill:
             if not is_announced:
                 progress("Waiting until Kafka has aborted the transactions that are still open")
                 is_announced = True
+                upgrade_producer(self._cluster)  # that of a killed upgrade would take much longer
             time.sleep(_POLL_SECONDS)
 
 

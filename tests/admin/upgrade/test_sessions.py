@@ -1,11 +1,12 @@
 """What killed nodes of earlier releases have left, as their bytes, and what today's owner makes of it."""
 
+import asyncio
 from contextlib import closing
 from types import SimpleNamespace
 
 import pytest
 
-from admin.upgrade import context
+from admin.upgrade import context, standstill
 from admin.upgrade.sessions import convert_sessions
 from coordinator.sessions.effects import PublishWill
 from coordinator.sessions.ownership import Ownership
@@ -154,6 +155,21 @@ def test_an_exchange_stays_open_exactly_if_its_message_was_written(old, monkeypa
     assert "Skipping" not in caplog.text
     copies = Positions(old.kafka, old.topics.positions, old.group, old.topics.session_requests)
     assert copies.read(old.offsets, old.reader)[1].offset == owner.offset
+
+
+@pytest.mark.simulated
+async def test_the_next_upgrade_does_not_wait_for_the_transaction_of_one_that_was_killed(old, monkeypatch):
+    def kill_and_begin_again():
+        killed = fencing_producer(old.kafka, f"{old.topics.sessions}-upgrade", timeout_ms=900_000)
+        killed.begin_transaction()
+        killed.produce(old.topics.sessions, b"{}", b"c", 1)
+        assert killed.flush(60) == 0
+        cluster = context.Cluster(old.kafka, old.topics, context.Stores(""))
+        standstill.Standstill(cluster).establish(lambda _: None)
+        return old.read(old.topics.sessions)
+
+    monkeypatch.setattr(standstill, "_SHORTEST_SECONDS", 0)
+    assert await asyncio.wait_for(asyncio.to_thread(kill_and_begin_again), 120) == []
 
 
 def test_a_message_that_was_written_is_retained_unless_a_newer_one_is(old):
