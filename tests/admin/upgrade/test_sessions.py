@@ -26,7 +26,7 @@ from sluicemq.kafka_io.records import record_headers
 from sluicemq.kafka_io.transactions import Transaction, fencing_producer
 from tests.nodes import new_cluster
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.simulated]
 
 NODE = '"node":"gw1","boot":"b"'
 TERMS = '"expiry":600,"protocol":5,"client_type":"DEVICE"'
@@ -104,6 +104,7 @@ def old(kafka, unique, monkeypatch):
     return OldCluster(new_cluster(kafka.bootstrap, unique("old"), monkeypatch))
 
 
+@pytest.mark.only_real("Kafka's rules for the offsets of a group that still has a member")
 def test_an_exchange_stays_open_exactly_if_its_message_was_written(old, monkeypatch, caplog):
     old.event("c", "q2_released", '"packet_id":1')  # of an earlier use
     old.commit()
@@ -157,7 +158,6 @@ def test_an_exchange_stays_open_exactly_if_its_message_was_written(old, monkeypa
     assert copies.read(old.offsets, old.reader)[1].offset == owner.offset
 
 
-@pytest.mark.simulated
 async def test_the_next_upgrade_does_not_wait_for_the_transaction_of_one_that_was_killed(old, monkeypatch):
     def kill_and_begin_again():
         killed = fencing_producer(old.kafka, f"{old.topics.sessions}-upgrade", timeout_ms=900_000)
