@@ -3,7 +3,7 @@
 entries     what a backup holds
 folder      its files, manifest and checksums
 logs        bounded reads of the cluster's Kafka topics
-barriers    waits for the uplinks and the router
+barriers    waits for the uplinks, the router and its hooks
 sessions    the sessions, as their owners would have them
 wills       the delayed wills that are published meanwhile
 persisted   the queues in the store and the persisted log

@@ -1,4 +1,7 @@
-"""Waits until the acknowledged messages have left the uplinks and `tbmq.msg.all`, which a backup does not save."""
+"""Waits until the acknowledged messages have left the uplinks, `tbmq.msg.all` and `tbmq.msg.hooked`.
+
+A backup saves none of these.
+"""
 
 import time
 from contextlib import closing, suppress
@@ -7,11 +10,13 @@ from admin.backup.folder import Notify
 from admin.backup.logs import Logs
 from admin.cluster.uplinks import unforwarded_records
 from admin.errors import AdminError
-from sluicemq.contracts import typed_json
+from sluicemq.contracts import hooked_record, probe_record, typed_json
+from sluicemq.contracts.consumer_groups import intake_group
 from sluicemq.contracts.router_record import POSITIONS, PositionRecord
 from sluicemq.formats.errors import RecordError
 from sluicemq.kafka_io.drain_barrier import DrainBarrier
 from sluicemq.kafka_io.edge_records import read_edges
+from sluicemq.kafka_io.records import record_headers
 
 _POLL_SECONDS = 0.5
 _FIRST_ATTEMPT_SECONDS = 10.0
@@ -61,6 +66,30 @@ def await_router(logs: Logs, seconds: float, notify: Notify) -> None:
             if time.monotonic() > deadline:
                 raise _not_routed(held, seconds)
             time.sleep(_POLL_SECONDS)
+
+
+def await_hooked(logs: Logs, seconds: float) -> bool:
+    """Wait until coordinators have published or retained what the hooks have handed back so far; whether they have."""
+    deadline = time.monotonic() + seconds
+    ends = logs.ends(logs.topics.hooked)
+    while _has_untaken_hooked(logs, ends):
+        if time.monotonic() >= deadline:
+            return False
+        time.sleep(_POLL_SECONDS)
+    return True
+
+
+def _has_untaken_hooked(logs: Logs, ends: dict[int, int]) -> bool:
+    """The router's markers do not count: without a coordinator, nobody takes those that the backup has caused."""
+    committed = logs.committed(intake_group(logs.topics.prefix), logs.topics.inbox)
+    for partition, end in ends.items():
+        _, metadata = committed.get(partition, (0, ""))
+        untaken = logs.ranges.records(
+            logs.topics.hooked, partition, hooked_record.taken_before(metadata), end
+        )
+        if any(not probe_record.is_answer(record_headers(record)) for record in untaken):
+            return True
+    return False
 
 
 def _held_back(logs: Logs) -> list[str]:

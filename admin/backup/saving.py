@@ -6,7 +6,7 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 
 from admin.backup import folder
-from admin.backup.barriers import await_router, await_uplinks
+from admin.backup.barriers import await_hooked, await_router, await_uplinks
 from admin.backup.entries import Row
 from admin.backup.folder import Manifest, Notify, Writer
 from admin.backup.logs import Logs, opened_logs
@@ -28,6 +28,11 @@ from sluicemq.kafka_io.settings_log import SettingsLog
 from sluicemq.stores.port import Store
 from sluicemq.stores.schemas import IDENTITY
 from sluicemq.stores.store_id import IdentifiedStore
+
+UNTAKEN_HOOKED = (
+    "Warning: hooks have produced messages or retained values that no coordinator has taken. They are not saved:"
+    " run a gateway or coordinator without clients for a moment, and take the backup again."
+)
 
 
 def save(
@@ -71,8 +76,7 @@ def save(
         wills = {} if was_quiet else read_wills(logs, epoch_ms())
         writer.write(folder.INBOX, logs.inbox())
         writer.write(folder.DELAYED, logs.delayed())
-        if router_seconds:
-            await_router(logs, router_seconds, notify)
+        is_routed = bool(router_seconds) and _await_routing(logs, router_seconds, was_quiet, notify)
         scratch = path / "scratch.db"
         scratch.touch(0o600)
         try:
@@ -91,7 +95,7 @@ def save(
             folder.FORMAT,
             uuid.uuid4().hex,
             epoch_ms(),
-            was_quiet and is_forwarded and bool(router_seconds) and not _running_nodes(settings),
+            was_quiet and is_forwarded and is_routed and not _running_nodes(settings),
             list(settings.rules.patterns),
             packet_limit(record_limit(kafka, topics.publishes)),
             {setting.name: setting.value for setting in recorded if setting is not None},
@@ -136,3 +140,16 @@ def _await_edges(logs: Logs, settings: SettingsLog, seconds: float, notify: Noti
             f"Warning: the edge {node} has messages that no coordinator has forwarded. They are not saved."
         )
     return not waiting
+
+
+def _await_routing(logs: Logs, seconds: float, is_quiet: bool, notify: Notify) -> bool:
+    """Whether the messages so far, and what hooks have made of them, are in the queues and among the retained ones."""
+    await_router(logs, seconds, notify)
+    if logs.topics.hooked not in logs.existing:
+        return True
+    if not await_hooked(logs, 0 if is_quiet else seconds):
+        notify(UNTAKEN_HOOKED)
+        return False
+    if not is_quiet:
+        await_router(logs, seconds, notify)  # for the messages that have got a new topic
+    return True

@@ -102,6 +102,11 @@ def decode(value: bytes | None, headers: RecordHeaders) -> HookedRecord:
     return HookedRecord(route.filter, source, RetainedRecord(message, *position, read, stamp), reviewed_topic)
 
 
+def taken_before(metadata: str) -> int:
+    """The intake's position in a partition of `tbmq.msg.hooked`. It begins the metadata of the inbox's offset."""
+    return int(metadata.partition(" ")[0] or 0)
+
+
 def encode_review(stored: RetainedRecord) -> tuple[bytes, bytes, h.Headers]:
     """The key, value and headers that take a stored value, as it was published, through the transformations."""
     message = stored.record if stored.stamp is None else stored.stamp.as_published(stored.record)
