@@ -71,7 +71,7 @@ async def take_backup(context: RunContext, stack: Stack, clients: Sequence[Roame
             for task in tasks:
                 task.cancel()
             await asyncio.wait(tasks)
-    context.history.backup = Backup(began_at, timeline.now())
+    context.history.backups.append(Backup(began_at, timeline.now()))
 
 
 async def restore_backup(context: RunContext, backup: Backup, data: Path) -> None:

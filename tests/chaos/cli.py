@@ -197,7 +197,7 @@ def _run(
             if keep or not outcome.holds or options.backup:  # This Kafka is gone when the backup is judged.
                 write_history(outcome.history, data / "history.json")
                 dump_kafka(deployment.stack.connection, data / "records", timeline.announce)
-        if backup := outcome.history.backup:
+        for backup in outcome.history.backups:
             try:
                 uvloop.run(restore_backup(run.context, backup, data))
             except AdminError as error:

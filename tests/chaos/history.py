@@ -289,12 +289,14 @@ class LoginVisit:
 
 @dataclass
 class Backup:
-    """A backup beside the traffic."""
+    """One run of `sluicemq backup`."""
 
     began_at: float
     ended_at: float
     restored: list[Session] = field(default_factory=list)
     """What the persistent clients, and a new subscriber to the retained topics, found in the restored cluster."""
+    is_exact: bool = False
+    """Whether the command has said so, because no node was running."""
 
 
 @dataclass
@@ -314,7 +316,7 @@ class History:
     """When every client had its session, and the traffic began."""
     aborted_at: float = NEVER
     """When the run was given up, if that was before the final wait for all messages."""
-    backup: Backup | None = None
+    backups: list[Backup] = field(default_factory=list)
     presence: list[PresenceArrival] | None = None
     """None if the run does not check it."""
     stalls: list[Failure] = field(default_factory=list)

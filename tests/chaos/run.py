@@ -96,5 +96,5 @@ class Chaos:
         await self._back_up_once()
 
     async def _back_up_once(self) -> None:
-        if self.context.options.backup and self.context.history.backup is None:
+        if self.context.options.backup and not self.context.history.backups:
             await take_backup(self.context, self._deployment.stack, self._workload.clients)

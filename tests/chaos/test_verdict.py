@@ -523,8 +523,8 @@ class TestPresence:
 
 class TestBackup:
     def restore(self, run, name, is_persistent=True):
-        run.history.backup = run.history.backup or Backup(350, 450)
-        run.history.backup.restored.append(session := Session(name, is_persistent))
+        run.history.backups = run.history.backups or [Backup(350, 450)]
+        run.history.backups[0].restored.append(session := Session(name, is_persistent))
         return Client(run, session, run.qos).connect(1000)
 
     @pytest.mark.parametrize(
@@ -538,6 +538,17 @@ class TestBackup:
             run.messages[1].delivered_at, run.messages[2].delivered_at = 202, 351
         self.restore(run, "c0").receive(*numbers)
         assert run.found() == [(BACKUP, number) for number in lost]
+
+    @pytest.mark.parametrize(
+        ("numbers", "dup", "is_twice"),
+        [((0,), False, True), ((0,), True, False), ((1, 1), False, True), ((1,), False, False)],
+    )
+    def test_an_exact_one_repeats_a_qos_2_message_only_as_a_resend(self, numbers, dup, is_twice):
+        run = Run(qos=2)
+        run.client().receive(0, at=300).receive(1, 2, 3, 4, at=440)
+        self.restore(run, "c0").receive(*numbers, dup=dup)
+        run.history.backups[0].is_exact = True
+        assert [guarantee for guarantee, _ in run.found()] == [BACKUP] * is_twice
 
     def test_any_member_may_have_a_shared_message(self):
         run = Run()

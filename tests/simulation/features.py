@@ -322,6 +322,22 @@ def backlogs(random):
     ]
 
 
+@feature
+def backups(random):
+    """The seed takes backups (backups.py). No member keeps up, so their messages keep moving between them."""
+    kind, qos = random.choice(("", "", APPLICATION)), random.choice((1, 2))
+    name = "appshares" if kind else "backups"
+    group = f"$share/saved/{APPLICATIONS_FILTER if kind else f'{ROOT}/backups/#'}"
+    slow = {"pause": 2.0, "online": (0.3, 2.0), "offline": (2.0, 7.0)}
+    publisher, topic = _publisher(random, "saved", pace=2.0), f"{ROOT}/{name}/saved"
+    return [
+        replace(publisher, topics=((topic, qos),)),
+        _subscriber(random, f"{kind}member-saved", group, qos, **slow),
+        _subscriber(random, f"{kind}member-restarting", group, qos, RestartingPlan, **slow),
+        _subscriber(random, f"{random.choice(('device-', APPLICATION))}saved", topic, 2, **slow),
+    ]
+
+
 def will_watcher():
     """A seed has only one, because the verdict counts each will once."""
     return SubscriberPlan(f"{APPLICATION}wills", V5, f"{WILLS}/#", 2, **_STEADY)

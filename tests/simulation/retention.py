@@ -16,9 +16,7 @@ _EXCHANGES = 40.0
 def clean_up(stage, age):
     """Compact, and delete what is older than `age` seconds and has been passed on."""
     topics, context = stage.cluster.topics, stage.context
-    for topic in broker.topics.values():
-        for partition in topic.partitions if topic.settings["cleanup.policy"] == "compact" else ():
-            partition.compact()
+    compact()
     age += _current_outage(context)
     if positions := broker.partition(topics.router, POSITIONS).committed():
         _delete(topics.publishes, position_in(positions[-1].value), age + _EXCHANGES)
@@ -26,6 +24,12 @@ def clean_up(stage, age):
         offsets = broker.groups[group(topics.prefix)].offsets
         _delete(topic, {number: offset for (_, number), (offset, _) in offsets.items()}, age)
     _delete(topics.persisted, _stored(topics.persisted, stage.sessions()), age)
+
+
+def compact():
+    for topic in broker.topics.values():
+        for partition in topic.partitions if topic.settings["cleanup.policy"] == "compact" else ():
+            partition.compact()
 
 
 def _current_outage(context):

@@ -24,6 +24,7 @@ from tests.chaos.plan import Options
 from tests.chaos.verdict import judge
 from tests.chaos.workload import Workload
 from tests.simulation import limits, logins, store, tenants
+from tests.simulation.backups import Backups
 from tests.simulation.clients import Bystanders, any_client_of
 from tests.simulation.cluster import KAFKA, Cluster
 from tests.simulation.faults import BACKGROUND, FAULTS, Stage
@@ -209,6 +210,8 @@ async def _drive(scenario, cluster, run, contexts):
     context, workloads = contexts[0], list(map(workload_of, contexts))
     stage = Stage(contexts, cluster, [client for workload in workloads for client in workload.clients])
 
+    backups = Backups(stage, contexts) if "backups" in scenario.features else None
+
     async def inject_faults():
         async with context.expecting("the coordinators to load their logs"):
             await until(
@@ -219,10 +222,13 @@ async def _drive(scenario, cluster, run, contexts):
             await FAULTS[name].inject(stage)
         elapsed = context.timeline.now() - context.history.began_at
         await asyncio.sleep(max(_LEAST_TRAFFIC - elapsed, _BETWEEN_FAULTS[1]))
+        if backups:
+            await backups.at_rest()
 
     async with asyncio.TaskGroup() as group:
         beside = [BACKGROUND[name](stage, context.options.random(name)) for name in scenario.background]
         beside += [logins.OtherLogins(own, scenario.plans).run() for own in contexts if scenario.has_logins]
+        beside += [backups.beside_traffic()] if backups else []
         tasks = [
             group.create_task(work)
             for work in (*beside, _count_drops(context.timeline, run.history, cluster))

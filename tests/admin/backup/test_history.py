@@ -15,15 +15,20 @@ from edge.gateway.delivery.sender import _as_routed, _merged
 from edge.gateway.matching import local
 from edge.gateway.matching.history import DeliveryPath, SubscriptionHistory
 from sluicemq.contracts import persisted_record, session_record
-from sluicemq.contracts.publish_record import routes_version_header
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.publish_record import PublishRecord, encode_headers, routes_version_header
 from sluicemq.contracts.routed_record import Route
 from sluicemq.contracts.session_event import StoredChange, StoredHistory, Subscription
 from sluicemq.contracts.session_record import OFFLINE, SessionRecord
 from sluicemq.formats.topics import matches
-from tests.admin.backup.simulated_cluster import TOPICS, headers_at
 from tests.seeds import seeds
 
 FILTERS, NAMES = ("a", "b", "+"), ("a", "b")
+TOPICS = KafkaTopics("saved")
+
+
+def headers_at(qos):
+    return encode_headers(PublishRecord("t", b"", "publisher", "n", qos))
 
 
 def changing_session(choose):

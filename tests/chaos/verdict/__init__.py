@@ -50,7 +50,7 @@ _CHECKS = (
 def judge(history: History) -> Verdict:
     """Apply every check. What was not yet due when a run was aborted is left out."""
     applies = {
-        Guarantee.BACKUP: bool(history.backup and history.backup.restored),
+        Guarantee.BACKUP: any(backup.restored for backup in history.backups),
         Guarantee.PRESENCE: history.presence is not None,
         Guarantee.DROPS: history.drops is not None,
         Guarantee.BYSTANDERS: history.waits is not None,

@@ -1,6 +1,7 @@
 """Checks a restored cluster against what was acknowledged before its backup began.
 
-A message was queued throughout the backup if the original cluster first delivered it afterwards.
+A message was queued throughout the backup if the original cluster first delivered it afterwards. A restored
+session is offline, so its queue need not have what exceeds the limit.
 """
 
 from collections.abc import Iterator, Sequence
@@ -9,45 +10,74 @@ from tests.chaos.history import NEVER, Backup, Message, Session
 from tests.chaos.verdict.cases import Case, Guarantee
 from tests.chaos.verdict.excuses import Cause, Excuse
 from tests.chaos.verdict.health import IN_TRANSIT
+from tests.chaos.verdict.queues import Queue
 from tests.chaos.verdict.receivers import Evidence
-from tests.chaos.verdict.repeats import copies_of
+from tests.chaos.verdict.repeats import Copies, copies_of
 from tests.chaos.verdict.retained import replacing
-from tests.chaos.verdict.subscriptions import receptions, share_groups, share_members
+from tests.chaos.verdict.subscriptions import Reception, receptions
 
 
 def check_backup(evidence: Evidence) -> Iterator[Case]:
-    """Check the sessions, their queues and the retained values, once the backup has been restored."""
-    history, backup = evidence.history, evidence.history.backup
-    if backup is None or not backup.restored:
+    """Check the sessions, their queues and the retained values of each backup that has been restored."""
+    history = evidence.history
+    backups = [backup for backup in history.backups if backup.restored]
+    if not backups:
         return
-    resumed = {
-        restored_session.client
-        for restored_session in backup.restored
-        if restored_session.connections[0].session_present
-    }
-    members, case = share_members(history), Case(Guarantee.BACKUP, "sessions")
     for session in history.sessions:
-        if session.is_persistent:
-            yield case if session.client in resumed else case.violated(f"{session.client} has no session")
-            if session.client not in members:
-                yield from _check_queue(evidence, backup, session.client, [session])
-    for group, sessions in share_groups(history).items():
-        if all(session.is_persistent for session in sessions):  # What a clean member holds is not saved.
-            yield from _check_queue(evidence, backup, group, sessions)
-    yield from _check_values(evidence, backup)
+        yield from (
+            _check_session(backup, session.client) for backup in backups if _lasts_through(session, backup)
+        )
+    for subscriber in evidence.subscribers:
+        own = [backup for backup in backups if _lasts_through(subscriber.session, backup)]
+        if own and not subscriber.is_member:
+            yield from _check_queue(evidence, own, subscriber.queue)
+    for group in evidence.groups:
+        if all(member.is_persistent for member in group.members):  # What a clean member holds is not saved.
+            yield from _check_queue(evidence, backups, group.queue)
+    for backup in backups:
+        yield from _check_values(evidence, backup)
 
 
-def _check_queue(
-    evidence: Evidence, backup: Backup, name: str, sessions: Sequence[Session]
-) -> Iterator[Case]:
+def _lasts_through(session: Session, backup: Backup) -> bool:
+    had_begun = any(connection.accepted_at < backup.began_at for connection in session.connections)
+    return session.is_persistent and had_begun and backup.ended_at < session.ended_at
+
+
+def _check_session(backup: Backup, client: str) -> Case:
+    case = Case(Guarantee.BACKUP, "sessions")
+    if any(found.client == client and found.connections[0].session_present for found in backup.restored):
+        return case
+    return case.violated(f"{client} has no session in the backup of {backup.began_at:.1f} s")
+
+
+def _check_queue(evidence: Evidence, backups: Sequence[Backup], queue: Queue) -> Iterator[Case]:
+    name, sessions = queue.name, queue.sessions
     clients, original = {session.client for session in sessions}, copies_of(sessions)
-    restored = copies_of(
-        [restored_session for restored_session in backup.restored if restored_session.client in clients]
-    )
-    queued = {
+    received = [reception for session in sessions for reception in receptions(evidence.history, session)]
+    for backup in backups:
+        restored = copies_of([found for found in backup.restored if found.client in clients])
+        for key, message in _queued_throughout(backup, received, original).items():
+            case = Case(
+                Guarantee.BACKUP, "delayed" if message.delay else "shared" if len(clients) > 1 else "queued"
+            )
+            if key in restored:
+                yield case
+            elif not queue.may_have_trimmed(message, backup.ended_at):
+                description = (
+                    f"{message.described} is missing for {name} in the backup of {backup.began_at:.1f} s"
+                )
+                causes = _at_edge(evidence, message, backup.began_at, name)
+                yield case.violated(description, NEVER).unless(*causes)
+        if backup.is_exact:
+            yield from _check_exactly_once(backup, name, original, restored)
+
+
+def _queued_throughout(
+    backup: Backup, received: Sequence[Reception], original: Copies
+) -> dict[tuple[str, int], Message]:
+    return {
         key: message
-        for session in sessions
-        for reception in receptions(evidence.history, session)
+        for reception in received
         for start, end in reception.held()
         if backup.ended_at < end
         for message in reception.messages
@@ -57,15 +87,20 @@ def _check_queue(
         and original[key][0].arrival.at > backup.ended_at
         and min(reception.levels(message.sent_at, backup.ended_at)) > 0
     }
-    for key, message in queued.items():
-        case = Case(
-            Guarantee.BACKUP, "delayed" if message.delay else "shared" if len(clients) > 1 else "queued"
-        )
-        if key in restored:
-            yield case
+
+
+def _check_exactly_once(backup: Backup, name: str, original: Copies, restored: Copies) -> Iterator[Case]:
+    """A QoS 2 message is saved once, and only as a resend if its receiver already had it."""
+    case = Case(Guarantee.BACKUP, "exact")
+    for (topic, number), copies in restored.items():
+        arrivals = [copy.arrival for copy in original.get((topic, number), ()) if not copy.arrival.retain]
+        if not arrivals or arrivals[0].qos < 2:
+            continue
+        was_received = arrivals[0].at < backup.began_at
+        if len(copies) > 1 or (was_received and not copies[0].arrival.dup):
+            yield case.violated(f"{topic}#{number} would reach {name} twice after an exact backup")
         else:
-            causes = _at_edge(evidence, message, backup.began_at, name)
-            yield case.violated(f"{message.described} is missing for {name}", NEVER).unless(*causes)
+            yield case
 
 
 def _check_values(evidence: Evidence, backup: Backup) -> Iterator[Case]:

@@ -68,6 +68,14 @@ class Queue:
             and self._is_in_excess(overflow, appended_at)
         ]
 
+    def may_have_trimmed(self, message: Message, until: float) -> bool:
+        """Whether the limit can have removed a message from the store. A client can then still get it from the log."""
+        appended_at = appended_from(message)
+        if self._group:
+            return bool(self.dropping(appended_at, message.routed_at, until))
+        with_newer = sum(appended_at <= entry.latest and entry.earliest <= until for entry in self.entries)
+        return with_newer > self._history.limits.stored
+
     def _is_in_excess(self, overflow: Overflow, appended_at: float) -> bool:
         # What a group takes back is appended again, so any of its messages can be the oldest.
         older = 0 if self._group else bisect_left(overflow.positions, appended_at)

@@ -114,8 +114,10 @@ class Producer(Client):
         while self._reports:
             record, error, entry = self._reports.popleft()
             self._queued_bytes -= len(record.value or b"")
-            if record.on_delivery is not None:
-                record.on_delivery(error, _report(record, error, entry))
+            # The record is in a cycle with its batch, which would keep all that the callback holds.
+            on_delivery, record.on_delivery = record.on_delivery, None
+            if on_delivery is not None:
+                on_delivery(error, _report(record, error, entry))
         return count
 
     def flush(self, timeout=-1):

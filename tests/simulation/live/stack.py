@@ -82,6 +82,7 @@ class Supervisor:
     """What `Stack` needs of one. Each component has a single milestone: it is ready."""
 
     def __init__(self, cluster):
+        self.cluster = cluster
         self._parts = {"kafka": Server(broker, 12.0), "valkey": Server(store.server, 1.5)}
         self._parts |= {name: Program(cluster, name) for name in cluster.components}
         self.names = list(self._parts)

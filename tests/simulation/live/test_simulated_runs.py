@@ -18,6 +18,7 @@ MAIN_FEATURES = (
     "tests/live/test_wills.py::test_will_publication_depends_on_how_the_connection_ends",
 )
 CONTRACT = "tests/simulation/kafka/test_contract.py"
+SCRIPTS = "tests/simulation/live/scripted.py"
 OUTSIDE_TENANTS = (
     "tests/live/failures",  # The seeds have tenants under faults.
     "tests/live/clusters/test_who_receives.py",  # It has its own logins.
@@ -64,6 +65,11 @@ def test_the_model_keeps_the_contract_and_the_main_features_work(pytestconfig):
     passed = passed_on_the_simulation(pytestconfig.rootpath, CONTRACT, *MAIN_FEATURES)
     for wanted in CONTRACT, *MAIN_FEATURES:
         assert any(test.startswith(wanted) for test in passed), wanted
+
+
+@pytest.mark.simulation
+def test_the_scripts_pass(pytestconfig):
+    assert passed_on_the_simulation(pytestconfig.rootpath, SCRIPTS)
 
 
 @pytest.mark.simulation

@@ -20,6 +20,13 @@ def serial_number(instance):
     return known[0]
 
 
+def release():
+    """Stop keeping instances alive. An object at a freed address then inherits a number, so runs can vary."""
+    for address, (number, anchor) in list(_numbers.items()):
+        if not isinstance(anchor, weakref.ref):
+            _numbers[address] = number, None
+
+
 def number_instances(packages):
     """Give that hash to all classes of these packages' imported modules that have the default one."""
     for name, module in list(sys.modules.items()):

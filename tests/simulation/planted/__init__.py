@@ -6,6 +6,7 @@ finds one, the clients, the faults or the verdict lack something: add that, and 
 
 from tests.simulation.planted import (
     access,
+    backups,
     drops,
     hooks,
     persistence,
@@ -18,6 +19,17 @@ from tests.simulation.planted import (
 
 PLANTED = {
     name: fault
-    for subject in (publishing, subscriptions, persistence, sessions, retained, drops, tenants, access, hooks)
+    for subject in (
+        publishing,
+        subscriptions,
+        persistence,
+        sessions,
+        retained,
+        drops,
+        tenants,
+        access,
+        hooks,
+        backups,
+    )
     for name, fault in subject.FAULTS.items()
 }

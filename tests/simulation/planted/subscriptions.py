@@ -114,7 +114,7 @@ FAULTS = {
         ],
         violates={Guarantee.NO_LOSS, Guarantee.NO_DUPLICATES},
         needs=[{"racing_changes"}],
-        seed=16,
+        seed=17,
     ),
     "offline-member-keeps": PlantedFault(
         invariant="I19",

@@ -1,0 +1,160 @@
+"""Scripts for the simulation alone: their queues are longer than a seed's, and they look inside the nodes.
+
+`test_simulated_runs.py` runs them. Time is virtual, so a sleep lets all that is in transit arrive.
+"""
+
+import asyncio
+import gc
+from contextlib import asynccontextmanager
+
+import pytest
+
+from edge.gateway.matching import history
+from edge.mqtt.message import OutgoingMessage
+from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel, Subscribe, Subscription, Unsubscribe
+from edge.mqtt.properties import Properties
+from tests.live.device import V5, Device
+from tests.live.peers import Peer
+from tests.live.raw import raw_connection
+from tests.simulation.machine import identities
+
+PERSISTENT = ("device", "app")
+IN_TRANSIT = 3.0
+
+
+class SlowClient(Device):
+    """It has Receive Maximum 1, and acknowledges nothing before `drain`."""
+
+    def __init__(self, raw):
+        super().__init__(raw)
+        self._unacknowledged = []
+
+    async def change(self, *changes):
+        """Send a packet for each filter and QoS at once, and wait for the answers. A QoS of None unsubscribes."""
+        for number, (filter, qos) in enumerate(changes, 1):
+            is_ending = qos is None
+            self.raw.send(
+                Unsubscribe(number, (filter,))
+                if is_ending
+                else Subscribe(number, (Subscription(filter, qos),))
+            )
+        for _ in changes:
+            while isinstance(packet := await self.next(), Publish):
+                self._unacknowledged.append(packet)
+
+    async def drain(self):
+        """The number and QoS of each message, until nothing more comes."""
+        received = []
+        while packet := await self._next_if_any():
+            if isinstance(packet, PubRel):
+                self.raw.send(PubComp(packet.packet_id))
+                continue
+            received.append((int(packet.payload), packet.qos))
+            if packet.qos:
+                self.raw.send((PubAck if packet.qos == 1 else PubRec)(packet.packet_id))
+        return received
+
+    async def _next_if_any(self):
+        if self._unacknowledged:
+            return self._unacknowledged.pop(0)
+        try:
+            return await asyncio.wait_for(self.next(), IN_TRANSIT)
+        except TimeoutError:
+            return None
+
+
+@pytest.fixture
+def client_id(kind, unique):
+    return unique(kind)
+
+
+@pytest.fixture
+def connected(stack, kind, client_id):
+    @asynccontextmanager
+    async def connected(node="gw1"):
+        [address] = (address for address in stack.mqtt if address.node == node)
+        properties = Properties(receive_maximum=1, session_expiry_interval=3_600 * (kind in PERSISTENT))
+        fields = {"clean_start": kind not in PERSISTENT, "keep_alive": 0, "properties": properties}
+        async with raw_connection(address, V5, client_id, **fields) as raw:
+            yield SlowClient(raw)
+
+    return connected
+
+
+@pytest.fixture
+def publish(stack):
+    async def publish(topics, qos, first=0):
+        publisher = await Peer.connect(stack.mqtt[1])
+        for number, topic in enumerate(topics, first):
+            await publisher.publish(topic, str(number), qos)
+        await publisher.client.disconnect()
+        await asyncio.sleep(IN_TRANSIT)
+
+    return publish
+
+
+@pytest.mark.parametrize("kind", PERSISTENT)
+@pytest.mark.parametrize(("filters", "end"), [(300, None), (300, "closed"), (50, "lost")])
+async def test_a_queue_keeps_its_qos_when_all_filters_change_to_0(
+    stack, connected, publish, client_id, filters, end
+):
+    async with connected() as client:
+        await client.change(*((f"{client_id}/{number}/+", 2) for number in range(filters)))
+        await publish([f"{client_id}/{number % filters}/t" for number in range(300)], 2)
+        await client.change(*((f"{client_id}/{number}/+", 0) for number in range(filters)))
+        if end is None:
+            received = await client.drain()
+        elif end == "lost":  # The owner then knows only what the node has reported on the way.
+            await asyncio.to_thread(stack.wait_restarted, "gw1", stack.kill("gw1"), 60)
+    if end:
+        async with connected("gw2") as client:
+            received = await client.drain()
+    assert sorted(received) == [(number, 2) for number in range(300)]
+
+
+@pytest.mark.parametrize("kind", PERSISTENT)
+async def test_a_queue_outlasts_more_changes_than_the_history_keeps(
+    connected, publish, client_id, monkeypatch
+):
+    monkeypatch.setattr(history, "_SPARE", 10)
+    async with connected() as client:
+        await client.change((client_id, 2))
+        await publish([client_id] * 50, 2)
+        await client.change((client_id, 0))
+        for number in range(20):
+            await client.change(("other", number % 2))
+        assert await client.drain() == [(number, 2) for number in range(50)]
+        await publish([client_id], 2, first=50)
+        assert await client.drain() == [(50, 0)]
+
+
+@pytest.mark.parametrize("kind", [*PERSISTENT, "clean"])
+async def test_what_a_client_gives_up_is_counted(stack, connected, publish, kind, client_id):
+    """All but the message in flight."""
+    counters = stack.supervisor.cluster.indicators["gw1"].counters
+    reason = "dropped_unsubscribed" if kind in PERSISTENT else "dropped_disconnected"
+    before = getattr(counters, reason)
+    async with connected() as client:
+        await client.change((client_id, 1))
+        await publish([client_id] * 50, 1)
+        if kind in PERSISTENT:
+            await client.change((client_id, None))
+            assert await client.drain() == [(0, 1)]
+    await asyncio.sleep(IN_TRANSIT)
+    assert getattr(counters, reason) - before == 49
+
+
+@pytest.mark.parametrize("kind", [*PERSISTENT, "clean"])
+async def test_unacknowledged_messages_are_freed_with_their_connection(connected, publish, client_id):
+    """A node collects cycles rarely (I24), and the simulation never."""
+
+    def is_in_memory():
+        return any(type(found) is OutgoingMessage and found.topic == client_id for found in gc.get_objects())
+
+    async with connected() as client:
+        await client.change((client_id, 1))
+        await publish([client_id], 1)
+        assert is_in_memory()
+    await asyncio.sleep(IN_TRANSIT)
+    identities.release()
+    assert not is_in_memory()
