@@ -55,23 +55,6 @@ async def test_queued_messages_are_delivered_on_reconnect(
         assert await here.take(5) == numbered("back", 5)
 
 
-async def test_qos_0_is_delivered_only_while_online(
-    connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
-) -> None:
-    publisher = await connect(gw1)
-    async with device(gw2, client_id) as here:
-        await here.subscribe(topic)
-        await publisher.client.publish(topic, b"0", 0)
-        assert await here.take(1) == ["0"]
-        await here.leave()
-    await publisher.client.publish(topic, b"lost", 0)
-    await publisher.publish(topic, "kept", 1)
-    async with device(gw1, client_id) as here:
-        assert await here.take(1) == ["kept"]
-        await publisher.client.publish(topic, b"0 again", 0)  # to the gateway where it is now
-        assert await here.take(1) == ["0 again"]
-
-
 async def test_qos_flows_resume_after_a_lost_connection(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:

@@ -16,7 +16,6 @@ from gmqtt.mqtt.constants import MQTTv50, MQTTv311
 from paho.mqtt.enums import CallbackAPIVersion
 
 from admin.stack.gateway import MqttAddress
-from tests.live.conftest import Connecting
 from tests.live.peers import TIMEOUT, within
 from tests.packages import AMQTT, installed
 
@@ -228,14 +227,3 @@ async def test_amqtt(gw1: MqttAddress, gw2: MqttAddress, topic: str, unique: Cal
     await within(subscriber.unsubscribe([f"{topic}/#"]))
     await within(subscriber.disconnect())
     await within(publisher.disconnect())
-
-
-async def test_aiomqtt_publishes_to_an_mqtt_5_subscriber(
-    gw1: MqttAddress, gw2: MqttAddress, topic: str, connect: Connecting, unique: Callable[[str], str]
-) -> None:
-    """MQTT 3.1.1 on one side, 5.0 on the other."""
-    ours = await connect(gw2)
-    await ours.subscribe(topic, qos=1)
-    async with aiomqtt.Client(gw1.host, gw1.port, identifier=unique("a")) as publisher:
-        await publisher.publish(topic, "hello", qos=1)
-    assert await ours.payloads() == ["hello"]

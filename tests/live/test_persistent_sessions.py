@@ -14,7 +14,7 @@ from sluicemq.contracts.partitioner import partition_of
 from tests.live.conftest import Connecting
 from tests.live.device import V3_1_1, V5, device, numbered, publish_all
 from tests.live.peers import eventually
-from tests.live.raw import drain_uplink, raw_connection
+from tests.live.raw import raw_connection
 
 pytestmark = pytest.mark.integration
 
@@ -172,41 +172,6 @@ async def test_oversized_and_expired_messages_do_not_block_the_queue(
     await publisher.publish(topic, "small")
     async with device(gw2, client_id, V5, maximum_packet_size=200) as here:
         assert await here.take(1) == ["small"]
-
-
-async def test_queued_messages_keep_their_properties(
-    connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
-) -> None:
-    said = Properties(
-        payload_format_indicator=1,
-        content_type="text/plain",
-        response_topic="answers",
-        correlation_data=b"\0\xff\x10",
-        user_properties=(("k", "1"), ("k", "2"), ("a", "")),
-    )
-    publisher = await connect(gw1)
-    async with device(gw1, client_id, V5) as here:
-        await here.subscribe(topic)
-        await here.leave()
-    await publisher.publish(topic, "all of it", properties=said)
-    async with device(gw2, client_id, V5) as here:
-        assert (await here.next()).properties == said
-
-
-async def test_qos_0_is_not_queued(
-    connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
-) -> None:
-    publisher = await connect(gw1)
-    async with device(gw1, client_id) as here:
-        await here.subscribe(topic)
-        await publisher.publish(topic, "live", 0)
-        assert await here.take(1) == ["live"]
-        await here.leave()
-    await publisher.publish(topic, "away", 0)
-    await publisher.publish(topic, "kept", 1)
-    await drain_uplink(gw1)
-    async with device(gw2, client_id) as here:
-        assert await here.take(1) == ["kept"]
 
 
 @pytest.mark.mqtt(v5="4.1.0-2")

@@ -32,6 +32,7 @@ async def end(here: Device, how: str) -> None:
         here.raw.cut()
 
 
+@pytest.mark.mqtt(v5="3.1.2-23 4.1.0-2")
 @pytest.mark.parametrize("how", [GOODBYE, FIN, CUT])
 async def test_expiry_starts_at_disconnect(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str, how: str

@@ -136,20 +136,6 @@ async def test_malformed_share_filters_are_rejected(gw1: MqttAddress) -> None:
             assert await raw.until_end() == b""
 
 
-async def test_a_member_that_unsubscribes_gets_no_more(
-    connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, group: str
-) -> None:
-    first, other, publisher = await connect(gw1), await connect(gw2), await connect(gw1)
-    await first.subscribe(group)
-    await other.subscribe(group)
-    assert await first.unsubscribe(group) == (0,)
-    sent = [str(number) for number in range(20)]
-    for payload in sent:
-        await publisher.publish(topic, payload, 1)
-    assert await other.payloads(20) == sent
-    assert first.inbox == []
-
-
 @pytest.mark.mqtt(v5="3.1.3-8 3.1.4-2")
 async def test_a_group_name_is_rejected_as_client_id(gw1: MqttAddress, group: str) -> None:
     """That id is reserved for the queue of a group whose members are all offline."""

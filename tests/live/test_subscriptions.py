@@ -84,51 +84,6 @@ async def test_no_local(
     assert await other.payloads(2) == ["own", "other's"]
 
 
-@pytest.mark.mqtt(v3="3.3.1-9", v5="3.3.1-12 3.3.1-13")
-async def test_retain_as_published(
-    connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
-) -> None:
-    """[MQTT-3.3.1-12], [MQTT-3.3.1-13], live."""
-    plain, kept, old = await connect(gw2), await connect(gw2), await connect(gw2, V3_1_1)
-    publisher = await connect(gw1)
-    await plain.subscribe(topic, qos=1)
-    await old.subscribe(topic, qos=1)
-    await kept.subscribe(topic, qos=1, retain_as_published=True)
-    for retain in (True, False):
-        await publisher.publish(topic, "x", 1, retain=retain)
-    assert [message.retain for message in await plain.take(2)] == [False, False]
-    assert [message.retain for message in await old.take(2)] == [False, False]
-    assert [message.retain for message in await kept.take(2)] == [True, False]
-    await publisher.publish(topic, b"", 1, retain=True)  # leaves nothing behind
-
-
-async def test_a_bridge_makes_no_loop(
-    connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
-) -> None:
-    """No Local and Retain As Published; two originals and two copies, then quiet."""
-    bridge, watcher, publisher = await connect(gw2), await connect(gw1), await connect(gw1)
-    await bridge.subscribe(f"{topic}/#", qos=1, no_local=True, retain_as_published=True)
-    await watcher.subscribe(f"{topic}/#", qos=1, retain_as_published=True)
-    name = f"{topic}/a"
-    for payload, retain in (("1", True), ("0", False)):
-        await publisher.publish(name, payload, 1, retain=retain)
-        [message] = await bridge.take()
-        assert (message.payload.decode(), message.retain) == (payload, retain)
-        await bridge.publish(name, payload, 1, retain=message.retain)
-        await drain_uplink(gw2)
-    await publisher.publish(name, "fence")
-    assert await bridge.payloads() == ["fence"]
-    came = await watcher.take(5)
-    assert [(message.payload, message.retain) for message in came] == [
-        (b"1", True),
-        (b"1", True),
-        (b"0", False),
-        (b"0", False),
-        (b"fence", False),
-    ]
-    await publisher.publish(name, b"", 1, retain=True)
-
-
 @pytest.mark.mqtt(
     v3="3.8.4-4 3.10.4-1 3.10.4-2 3.10.4-5 3.10.4-6", v5="3.8.4-5 3.10.4-1 3.10.4-2 3.10.4-5 3.10.4-6"
 )

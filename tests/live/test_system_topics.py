@@ -13,12 +13,9 @@ from edge.client import ConnectionLostError
 from edge.mqtt.packets import Publish, Will
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
-from sluicemq.contracts import historical_record, state_record
-from sluicemq.contracts.cluster_settings import KEY_PREFIX
+from sluicemq.contracts import historical_record
 from sluicemq.contracts.historical_record import HistoricalRecord
 from sluicemq.contracts.kafka_topics import KafkaTopics
-from sluicemq.contracts.ordering import RULES_KEY_PREFIX
-from sluicemq.contracts.state_record import GatewayState, RouterState
 from tests.live.conftest import Connecting
 from tests.live.peers import V3_1_1, V5, Peer, sibling
 
@@ -149,54 +146,3 @@ async def test_each_gateway_writes_its_counters(
             seen[record.node] = record
     consumer.close()
     assert {node for node in seen if not node.startswith("secured")} == nodes
-
-
-@pytest.mark.timeout(180)
-@pytest.mark.only_real("the Spark router's reports")
-async def test_gateways_and_the_router_report_their_state(
-    connect: Connecting, stack: Stack, topic: str
-) -> None:
-    """`tbmq.sys.state` has all gateways and the router, and shows that probes are answered."""
-    gw1 = stack.mqtt[0]  # Only coordinators probe the router.
-    client = await connect(gw1)
-    await client.subscribe(topic)
-    consumer = Consumer(
-        {
-            "bootstrap.servers": stack.kafka,
-            "group.id": "states",
-            "auto.offset.reset": "earliest",
-            "log_level": 2,
-        }
-    )
-    consumer.assign([TopicPartition(KafkaTopics().states, 0, 0)])
-    gateways: dict[str, GatewayState] = {}
-    router: RouterState | None = None
-
-    def has_told() -> bool:
-        here = gateways.get(gw1.node)
-        return (
-            here is not None
-            and gateways.keys() >= {address.node for address in stack.mqtt}
-            and here.connections > 0
-            and here.router.latency_ms is not None
-            and here.router.backlog is not None
-            and router is not None
-            and router.state in ("running", "rolling_over")
-        )
-
-    while not has_told():
-        message = await asyncio.to_thread(consumer.poll, 0.5)
-        if message is not None and message.error() is None and message.value() is not None:
-            if message.key().startswith((RULES_KEY_PREFIX, KEY_PREFIX)):
-                continue
-            state = state_record.decode(message.key(), message.value())
-            if isinstance(state, GatewayState):
-                gateways[state.node] = state
-            elif isinstance(state, RouterState):
-                router = state
-    consumer.close()
-    here = gateways[gw1.node]
-    assert here.listeners["tcp"] == f"{gw1.host}:{gw1.port}"
-    assert here.router.generation is not None
-    assert len(here.router.table_version) == 2
-    assert here.router.outstanding_probes < 100

@@ -25,6 +25,7 @@ def check_farewell(came: bytes, version: int) -> None:
     assert re.fullmatch(FAREWELL[version], came.hex()), came.hex()
 
 
+@pytest.mark.mqtt(v3="3.1.2-6", v5="4.1.0-2")
 @pytest.mark.parametrize(("version", "expiry"), [(V3_1_1, None), (V5, 0), (V5, None)])
 async def test_a_session_that_dies_with_its_connection_is_not_handed_over(
     connect: Connecting,
@@ -82,6 +83,7 @@ async def test_one_client_id_on_two_gateways(
             assert await fresh.raw.until_pong() == b""
 
 
+@pytest.mark.mqtt(v5="3.1.2-5 3.1.3-2 3.1.4-3 3.2.2-3")
 @pytest.mark.parametrize("version", [V3_1_1, V5])
 async def test_repeated_takeovers_leave_one_connection(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str, version: int

@@ -83,6 +83,7 @@ async def test_a_takeover_publishes_the_will_once(
     await watcher.publish(topic, b"", retain=True)
 
 
+@pytest.mark.mqtt(v5="3.1.2-7 3.1.2-8 3.1.3-9")
 async def test_will_delay_timing(connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str) -> None:
     """Each client that comes back does so on another gateway."""
     loop = asyncio.get_running_loop()

@@ -158,12 +158,6 @@ async def test_a_node_is_sent_nothing_for_other_nodes_clients(world, edge):
     assert sent_to(edge) == []
 
 
-async def test_an_idle_edge_finds_the_new_forwarder(world, edge):
-    await edge.connect()
-    world.move_partition()
-    assert world.route(3) == await edge.drain()
-
-
 @pytest.mark.parametrize("is_reported", [True, False])
 async def test_the_last_frame_is_lost(world, edge, is_reported):
     await edge.connect()

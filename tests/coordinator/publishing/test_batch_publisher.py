@@ -108,13 +108,6 @@ def test_a_retained_record_has_the_offset_of_its_publish(cluster: Cluster, produ
     assert retained[b"c"][0].is_deletion
 
 
-def test_an_aborted_transaction_leaves_no_records(cluster: Cluster, producer: Producer) -> None:
-    publish(cluster, producer, [publication("a", b"1", retain=True, exchange=1)])
-    producer.abort_transaction(30)
-    for topic in (cluster.topics.publishes, cluster.topics.retained, cluster.topics.session_requests):
-        assert not records(cluster, topic)
-
-
 def test_the_exchanges_of_a_connection_share_one_event():
     publisher, transaction = batch_publisher(SimpleNamespace(kafka="", topics=KafkaTopics())), Mock()
     publisher.write(

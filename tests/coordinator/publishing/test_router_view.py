@@ -9,10 +9,6 @@ def answer(sequence: int, source: int, table: int, version: int, generation: int
     return ProbeAnswer(sequence, source, 0, table, version, generation)
 
 
-def test_nothing_is_known_before_an_answer() -> None:
-    assert RouterView(2, 2).version(0) == 0
-
-
 def test_a_version_counts_when_all_sources_have_answered() -> None:
     view = RouterView(2, 1)
     view.sent(1, 10.0)

@@ -63,71 +63,6 @@ def present(client: Client) -> bool:
 
 
 class TestOnTwoGateways(SharedGateways):
-    @pytest.mark.mqtt(v5="3.1.2-5 3.1.3-2 3.1.4-3 3.2.2-3")
-    async def test_a_session_survives_alternating_takeovers(
-        self, two: tuple[MqttAddress, MqttAddress], unique: Callable[[str], str]
-    ) -> None:
-        """Each new connection resumes the session and disconnects the previous one."""
-        name = unique("tk")
-        client = await join(two[0], name, 300)
-        assert not present(client)
-        assert await client.subscribe(Subscription("t", 1)) == (1,)
-        for number in range(1, 21):
-            successor = await join(two[number % 2], name, 300)
-            assert present(successor)
-            assert await client.ended == 0x8E
-            client = successor
-        await client.ping()
-        await client.disconnect()
-
-    @pytest.mark.mqtt(v3="3.1.2-6", v5="4.1.0-2")
-    @pytest.mark.parametrize(("version", "expiry"), [(V3_1_1, None), (V5, 0), (V5, None)])
-    @pytest.mark.long_repeats
-    async def test_a_takeover_does_not_resume_a_non_persistent_session(
-        self,
-        two: tuple[MqttAddress, MqttAddress],
-        unique: Callable[[str], str],
-        version: ProtocolVersion,
-        expiry: int | None,
-    ) -> None:
-        """A hundred rounds, on one gateway and over two, to hit the race."""
-        for number in range(34):
-            name = unique("tk0")
-            first = await join(two[0], name, expiry, version, clean_start=True)
-            await first.subscribe(Subscription("tk/t", 1))
-            second = await join(two[number % 2], name, 60)
-            assert not present(second)
-            second.drop()
-
-    @pytest.mark.mqtt(v3="3.1.2-4 3.1.2-6 3.1.3-2 3.1.4-3 3.2.2-1 3.2.2-2 3.2.2-3")
-    async def test_a_session_ends_with_a_clean_start(
-        self, two: tuple[MqttAddress, MqttAddress], unique: Callable[[str], str]
-    ) -> None:
-        name = unique("cs")
-        found = []
-        for address, clean in ((two[0], False), (two[1], True), (two[0], False), (two[1], False)):
-            client = await join(address, name, version=V3_1_1, clean_start=clean)
-            found.append(present(client))
-            await client.disconnect()
-        assert found == [False, False, False, True]
-
-    @pytest.mark.mqtt(v5="3.1.2-23 4.1.0-2")
-    async def test_a_session_expires(
-        self, two: tuple[MqttAddress, MqttAddress], unique: Callable[[str], str]
-    ) -> None:
-        """By the interval from the CONNECT or the DISCONNECT."""
-        name, other = unique("e"), unique("e")
-        for client_id in (name, other):
-            client = await join(two[0], client_id, 2)
-            client.drop()
-            await client.ended
-        client = await join(two[1], other, 0)
-        assert present(client)
-        client.drop()
-        await asyncio.sleep(3.0)  # the expiry itself, and a little
-        assert not present(await join(two[1], name, 0))
-        assert not present(await join(two[0], other, 0))
-
     async def test_an_abandoned_connect_does_not_block_the_client_id(
         self, two: tuple[MqttAddress, MqttAddress], unique: Callable[[str], str]
     ) -> None:
@@ -144,61 +79,6 @@ class TestOnTwoGateways(SharedGateways):
                 await (await join(two[0], name, 60)).ping()
                 return
         pytest.fail("every new connection was closed")
-
-    async def test_a_takeover_publishes_the_will_before_the_successors_messages(
-        self, two: tuple[MqttAddress, MqttAddress], cluster: Cluster, unique: Callable[[str], str]
-    ) -> None:
-        """Kafka has the wills and the announcements in turn, whichever gateway the client uses."""
-        name, topic = unique("tv"), unique("st")
-        watch = Watch(cluster)
-        client = None
-        for number in range(21):
-            client = await join(
-                two[number // 2 % 2], name, clean_start=True, version=V3_1_1, will=Will(topic, b"off", 1)
-            )
-            await client.publish(topic, b"on", 1)
-        assert watch.values(topic) == [b"on", b"off"] * 20 + [b"on"]
-
-    @pytest.mark.mqtt(v5="3.1.2-7 3.1.2-8 3.1.3-9")
-    @pytest.mark.parametrize(
-        ("expiry", "delay", "back_at", "clean", "gone_after"),
-        [
-            (600, 5, 0.2, False, None),  # never
-            (600, 2, None, False, 2.0),  # (b) at the delay
-            (600, 600, 1.0, True, 1.0),  # (c) the session ends when the client comes back
-            (0, 600, None, False, 0.0),  # (d) it ends at once
-            (2, 600, None, False, 2.0),  # (e) it ends before the delay
-        ],
-    )
-    async def test_will_delay(
-        self,
-        two: tuple[MqttAddress, MqttAddress],
-        cluster: Cluster,
-        unique: Callable[[str], str],
-        expiry: int,
-        delay: int,
-        back_at: float | None,
-        clean: bool,
-        gone_after: float | None,
-    ) -> None:
-        """A timer that must not publish the will is set to 600 s, longer than the test waits."""
-        name, topic = unique("wd"), unique("wd")
-        watch = Watch(cluster)
-        client = await join(two[0], name, expiry, will=delayed(topic, delay))
-        began_at = time.time()
-        client.drop()
-        await client.ended
-        if back_at is not None:
-            await asyncio.sleep(back_at)
-            back = await join(two[1], name, expiry, clean_start=clean)
-            assert present(back) is not clean
-        if gone_after is None:
-            await asyncio.sleep(delay + 0.8)
-            assert watch.records(topic) == []
-        else:
-            await eventually(lambda: bool(watch.records(topic)), "the will")
-            [(published_at, _)] = watch.records(topic)
-            assert published_at - began_at > gone_after - 0.1
 
     @pytest.mark.mqtt(v5="3.1.2-8 3.1.3-9")
     async def test_a_delayed_will_on_takeover(

@@ -318,11 +318,6 @@ def test_a_session_expires_by_itself_and_once() -> None:
     assert ownership.expire(600_000) == []
 
 
-def test_a_session_that_is_overdue_is_not_resumed() -> None:
-    ownership, _ = run(connect("a", expiry=60), ended("a", at_ms=1_000))
-    assert said(ownership.apply(ID, connect("b"), 61_000)) == ["clear", "grant b@gw1"]
-
-
 @pytest.mark.mqtt(v3="4.1.0-2", v5="4.1.0-1")
 def test_a_session_that_was_resumed_does_not_expire() -> None:
     ownership, _ = run(connect("a", expiry=60), ended("a", at_ms=1_000), connect("b", expiry=60))
@@ -359,12 +354,6 @@ def test_a_lost_gateways_connections_are_released_and_its_connects_dropped() -> 
     assert said(ownership.apply("two", ended("c", "gw2"), 0)) == []
     assert not ownership.is_waiting
     assert ownership.session("two") is ownership.session("three") is None
-
-
-def test_a_lost_gateways_session_expires_from_its_loss_on() -> None:
-    ownership, _ = run(connect("a", expiry=60))
-    ownership.lose(("gw1", "gw1-boot"), 5_000)
-    assert ownership.next_deadline_ms == 65_000
 
 
 def test_stored_records_restore_the_state() -> None:

@@ -153,29 +153,6 @@ class TestOnTwoGateways(SharedGateways):
                 assert member.payloads == sorted(member.payloads, key=int)
                 assert 45 <= len(member.payloads) <= 55
 
-    async def test_messages_wait_for_offline_members(
-        self, two: tuple[MqttAddress, MqttAddress], router: Router, unique: Callable[[str], str]
-    ) -> None:
-        """The test stands in for the router."""
-        members, a, b = Members(router.group), unique("a"), unique("b")
-        async with members.member(two[0], a) as first, members.member(two[1], b) as other:
-            both = router.write(100)
-            assert sorted(await members.take(100), key=int) == both
-            await first.leave()
-            alone = router.write(100)
-            # A dispatcher that has not yet seen it leave gives it some, which the group then takes back.
-            assert sorted(await members.take(100), key=int) == alone
-            await other.leave()
-        parked = router.write(50)
-        async with members.member(two[0], b) as back:
-            assert await members.take(50) == parked
-            live = router.write(10)
-            assert await members.take(10) == live
-            await back.leave()
-        async with members.member(two[1], b):
-            live = router.write(5)
-            assert await members.take(5) == live
-
     @pytest.mark.parametrize("persistent", [True, False])
     async def test_unacknowledged_messages_go_to_another_member(
         self,

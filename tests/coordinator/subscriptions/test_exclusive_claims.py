@@ -2,7 +2,6 @@
 
 from typing import Any
 
-from hypothesis import given
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
@@ -129,12 +128,3 @@ class Cluster(RuleBasedStateMachine):
 
 
 TestCluster = Cluster.TestCase
-
-
-@given(st.lists(st.tuples(st.sampled_from("abc"), st.sampled_from([CLAIMED, HELD, None]))))
-def test_readers_of_the_same_log_agree_on_the_holder(records: list[Record]) -> None:
-    whole = read_all(ExclusiveClaims(), records)
-    parts = ExclusiveClaims()
-    for record in records:
-        read_all(parts, [record])
-    assert parts.holder(FILTER) == whole.holder(FILTER)

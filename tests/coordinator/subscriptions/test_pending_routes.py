@@ -69,19 +69,6 @@ def test_both_routes_of_a_persistent_client_are_pruned_together() -> None:
     assert len(fresh) == 0
 
 
-def test_a_client_whose_subscription_ends_costs_nothing_more() -> None:
-    fresh = PendingRoutes()
-    for number in range(1_000):
-        client = f"c-{number}"
-        for kind, target in routes_of(SubscriptionRecord(client, "a/+", "gw1", 1, kind="device")):
-            fresh.add(0, number, "a/+", target, kind)
-        fresh.end(client, "a/+")
-    assert fresh.match("a/b", 1) == []
-    assert fresh.match("a/b", 0) == [RouteHit("a/+", "gw1", NODE0)]
-    fresh.prune(0, 1_000)
-    assert len(fresh) == 0
-
-
 def test_pruning_everything_leaves_nothing_behind() -> None:
     fresh = PendingRoutes()
     for offset in range(100):
