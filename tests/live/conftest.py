@@ -69,6 +69,12 @@ def topic(unique: Callable[[str], str]) -> str:
 
 
 @pytest.fixture
+def group(topic: str) -> str:
+    """A share group that no other test has, on the test's topic."""
+    return f"$share/workers/{topic}"
+
+
+@pytest.fixture
 def client_id(unique: Callable[[str], str]) -> str:
     """A unique client id."""
     return unique("device")

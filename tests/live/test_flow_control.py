@@ -11,26 +11,11 @@ from edge.mqtt.packets import ConnAck, PubAck, PubComp, Publish, PubRec, Subscri
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.protocol import PacketType, ProtocolVersion
 from edge.mqtt.reading import READERS
-from tests.edge.mqtt.test_reading import read_all
 from tests.live.conftest import Connecting
-from tests.live.device import V5, device
-from tests.live.raw import Raw, raw_connection
+from tests.live.device import V5, Device, device
+from tests.live.raw import raw_connection
 
 pytestmark = pytest.mark.integration
-
-
-def publish_in(frame: bytes) -> Publish:
-    """Decode a PUBLISH of under 128 bytes."""
-    assert frame[0] >> 4 == PacketType.PUBLISH, frame
-    packet = READERS[PacketType.PUBLISH](frame[0], frame[2:], ProtocolVersion.V5)
-    assert isinstance(packet, Publish)
-    return packet
-
-
-async def subscribe(raw: Raw, filter: str, qos: int) -> None:
-    """Subscribe, and wait for the SUBACK."""
-    raw.send(Subscribe(1, (Subscription(filter, qos),)))
-    assert (await raw.packet())[0] == 0x90
 
 
 @pytest.mark.mqtt(v5="3.3.4-9 3.3.4-10 4.9.0-2 4.9.0-3")
@@ -41,28 +26,28 @@ async def test_receive_maximum_of_a_subscriber(
     """Never more than two outstanding; QoS 0 and PINGRESP pass; every kind of acknowledgement frees one."""
     publisher = await connect(gw1)
     async with raw_connection(gw2, 5, properties=Properties(receive_maximum=2)) as raw:
-        await subscribe(raw, topic, 2)
+        await Device(raw).subscribe(topic, 2)
         for number in range(6):
             await publisher.publish(topic, str(number), 1 if number < 4 else 2)
-        outstanding = [publish_in(await raw.packet()) for _ in range(2)]
+        outstanding = [await Device(raw).next() for _ in range(2)]
         await publisher.publish(topic, "QoS 0", 0)
-        assert publish_in(await raw.packet()).payload == b"QoS 0"
+        assert (await Device(raw).next()).payload == b"QoS 0"
         assert await raw.until_pong() == b""
         for number in range(2, 6):
             done = outstanding.pop(0)
             raw.send(PubAck(done.packet_id))
-            outstanding.append(publish_in(await raw.packet()))
+            outstanding.append(await Device(raw).next())
             assert outstanding[-1].payload == b"%d" % number
             assert await raw.until_pong() == b""
         await publisher.publish(topic, "after a rejection")
         raw.send(PubRec(outstanding[0].packet_id, 0x80))
-        assert publish_in(await raw.packet()).payload == b"after a rejection"
+        assert (await Device(raw).next()).payload == b"after a rejection"
         await publisher.publish(topic, "after PUBCOMP")
         raw.send(PubRec(outstanding[1].packet_id))
         assert (await raw.packet())[0] == 0x62
         assert await raw.until_pong() == b""
         raw.send(PubComp(outstanding[1].packet_id))
-        assert publish_in(await raw.packet()).payload == b"after PUBCOMP"
+        assert (await Device(raw).next()).payload == b"after PUBCOMP"
 
 
 async def connack_properties(address: MqttAddress, **said: Any) -> Properties:
@@ -94,16 +79,16 @@ async def test_maximum_packet_size_of_a_subscriber(
     async with raw_connection(
         gw2, 5, properties=Properties(maximum_packet_size=99, receive_maximum=1)
     ) as raw:
-        await subscribe(raw, "a", 1)
+        await Device(raw).subscribe("a", 1)
         for length in (91, 92, 1):
             assert await publisher.publish("a", b"x" * length) == 0
         for length in (91, 1):
-            message = publish_in(await raw.packet())
+            message = await Device(raw).next()
             assert len(message.payload) == length
             raw.send(PubAck(message.packet_id))
         await publisher.publish("a", b"x" * 60, properties=Properties(user_properties=(("k", "v" * 40),)))
         await publisher.publish("a", b"last")
-        assert publish_in(await raw.packet()).payload == b"last"
+        assert (await Device(raw).next()).payload == b"last"
 
 
 @pytest.mark.mqtt(v5="3.1.2-24 3.9.2-1 3.14.2-3")
@@ -207,7 +192,7 @@ async def test_a_slow_mqtt_3_device_reads_each_pingresp_in_time(connect, gw1, gw
             if pinged_at is None:
                 raw.send("C000")
                 pinged_at = loop.time()
-            [packet] = read_all([await raw.packet()], raw.version)
+            packet = await Device(raw).next()
             assert loop.time() - pinged_at < keep_alive
             busy_until += 0.025
             await asyncio.sleep(busy_until - loop.time())

@@ -22,43 +22,46 @@ from tests.packages import AMQTT, installed
 pytestmark = [pytest.mark.integration, pytest.mark.only_real("foreign clients")]
 
 
-@pytest.mark.mqtt(v3="7.0.0-2 7.1.1-1", v5="4.2-1")
-@pytest.mark.parametrize("version", ["31", "311", "5"])
-@pytest.mark.parametrize("qos", [0, 1, 2])
-async def test_mosquitto(gw1: MqttAddress, gw2: MqttAddress, topic: str, version: str, qos: int) -> None:
-    """The command line clients, with a wildcard."""
+async def relayed_by_mosquitto(
+    publishing: MqttAddress, subscribing: MqttAddress, topic: str, filter: str, *options: str
+) -> str:
+    """Send `hello` from mosquitto_pub to mosquitto_sub, which both get the options. Returns the latter's output."""
     missing = [tool for tool in ("mosquitto_pub", "mosquitto_sub", "stdbuf") if not shutil.which(tool)]
     if missing:
         pytest.skip(f"not installed: {', '.join(missing)} (Debian: mosquitto-clients, coreutils)")
-    mqtt = f"mqttv{version}" if version != "5" else "mqttv5"
     # -d prints the SUBACK (promptly, thanks to stdbuf), -C exits after one message, and -W bounds the wait.
     command = [
         "stdbuf",
         "-oL",
         "mosquitto_sub",
         "-h",
-        gw2.host,
+        subscribing.host,
         "-p",
-        str(gw2.port),
-        "-V",
-        mqtt,
-        "-q",
-        str(qos),
-        "-d",
+        str(subscribing.port),
+        *options,
     ]
-    command += ["-t", f"{topic.split('/')[0]}/+", "-C", "1", "-W", "60", "-F", "got %t %q %p"]
+    command += ["-d", "-t", filter, "-C", "1", "-W", "90", "-F", "got %t %q %p"]
     subscriber = await asyncio.create_subprocess_exec(*command, stdout=asyncio.subprocess.PIPE)
     assert subscriber.stdout is not None
     lines: list[str] = []
     while not any(line.startswith("Subscribed") for line in lines):
         lines.append((await within(subscriber.stdout.readline())).decode())
         assert lines[-1], f"it ended before the SUBACK: {lines}"
-    publish = ["mosquitto_pub", "-h", gw1.host, "-p", str(gw1.port), "-V", mqtt, "-q", str(qos), "-t", topic]
-    publisher = await asyncio.create_subprocess_exec(*publish, "-m", f"hello {qos}")
+    publish = ["mosquitto_pub", "-h", publishing.host, "-p", str(publishing.port), *options, "-t", topic]
+    publisher = await asyncio.create_subprocess_exec(*publish, "-m", "hello")
     assert await within(publisher.wait()) == 0
     rest = (await within(subscriber.stdout.read())).decode()
     assert await within(subscriber.wait()) == 0
-    assert f"got {topic} {qos} hello {qos}" in rest
+    return rest
+
+
+@pytest.mark.mqtt(v3="7.0.0-2 7.1.1-1", v5="4.2-1")
+@pytest.mark.parametrize("version", ["31", "311", "5"])
+@pytest.mark.parametrize("qos", [0, 1, 2])
+async def test_mosquitto(gw1: MqttAddress, gw2: MqttAddress, topic: str, version: str, qos: int) -> None:
+    """The command line clients, with a wildcard."""
+    filter, options = f"{topic.split('/')[0]}/+", ("-V", f"mqttv{version}", "-q", str(qos))
+    assert f"got {topic} {qos} hello" in await relayed_by_mosquitto(gw1, gw2, topic, filter, *options)
 
 
 class PahoClient:

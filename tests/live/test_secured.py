@@ -1,7 +1,6 @@
 """Third-party clients with certificates, passwords, tokens and SCRAM; changes reach both gateways."""
 
 import asyncio
-import shutil
 import ssl
 from collections.abc import Callable, Iterator
 from contextlib import closing
@@ -29,7 +28,7 @@ from tests.live.conftest import Connecting
 from tests.live.peers import TIMEOUT, V3_1_1, V5, eventually, sibling, within
 from tests.live.raw import Raw
 from tests.live.secured import PASSWORD, Secured, secured_gateways
-from tests.live.test_foreign_clients import PahoClient
+from tests.live.test_foreign_clients import PahoClient, relayed_by_mosquitto
 from tests.sluicemq.identity.providers.tokens import signed
 
 pytestmark = [pytest.mark.integration, pytest.mark.only_real("TLS, foreign clients and gateways of its own")]
@@ -94,25 +93,9 @@ async def test_aiomqtt(
 
 
 async def test_mosquitto(secured: Secured, topic: str) -> None:
-    missing = [tool for tool in ("mosquitto_pub", "mosquitto_sub", "stdbuf") if not shutil.which(tool)]
-    if missing:
-        pytest.skip(f"not installed: {', '.join(missing)} (Debian: mosquitto-clients, coreutils)")
-    first, second = secured.tls
     proof = ["--cafile", str(secured.authority.root)]
     proof += ["--cert", str(secured.device.certificate), "--key", str(secured.device.key), "-V", "mqttv5"]
-    command = ["stdbuf", "-oL", "mosquitto_sub", "-h", second.host, "-p", str(second.port), *proof, "-d"]
-    command += ["-q", "1", "-t", topic, "-C", "1", "-W", "90", "-F", "got %p"]
-    subscriber = await asyncio.create_subprocess_exec(*command, stdout=asyncio.subprocess.PIPE)
-    assert subscriber.stdout is not None
-    line = b""
-    while not line.startswith(b"Subscribed"):
-        line = await within(subscriber.stdout.readline())
-        assert line, "it ended before the SUBACK"
-    publish = ["mosquitto_pub", "-h", first.host, "-p", str(first.port), *proof, "-q", "1", "-t", topic]
-    publisher = await asyncio.create_subprocess_exec(*publish, "-m", "hello")
-    assert await within(publisher.wait()) == 0
-    assert b"got hello" in await within(subscriber.stdout.read())
-    assert await within(subscriber.wait()) == 0
+    assert f"got {topic} 1 hello" in await relayed_by_mosquitto(*secured.tls, topic, topic, *proof, "-q", "1")
 
 
 async def test_scram(secured: Secured, unique: Callable[[str], str]) -> None:

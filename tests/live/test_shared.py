@@ -12,18 +12,13 @@ from edge.mqtt.writing import write_packet
 from tests.edge.mqtt.packet_cases import NO_SHARES, hex_of
 from tests.edge.mqtt.test_reading import read_all
 from tests.live.conftest import Connecting
+from tests.live.device import publish_all
 from tests.live.peers import V3_1_1, V5, Peer
 from tests.live.raw import drain_uplink, raw_connection
 
 pytestmark = pytest.mark.integration
 
 PERSISTENT = Properties(session_expiry_interval=3600)
-
-
-@pytest.fixture
-def group(topic: str) -> str:
-    """A group that no other test has, on the test's topic."""
-    return f"$share/workers/{topic}"
 
 
 async def taken(members: list[Peer], count: int) -> list[list[str]]:
@@ -39,6 +34,13 @@ async def taken(members: list[Peer], count: int) -> list[list[str]]:
     return [
         [message.payload.decode() for message in await member.take(len(member.inbox))] for member in members
     ]
+
+
+async def publish_numbers(publisher: Peer, topic: str, begin: int, end: int) -> list[str]:
+    """Publish a range of numbers, and return the payloads."""
+    payloads = [str(number) for number in range(begin, end)]
+    await publish_all(publisher, topic, payloads)
+    return payloads
 
 
 def together(got: list[list[str]]) -> list[str]:
@@ -80,11 +82,6 @@ async def test_messages_are_queued_while_all_members_are_offline(
     publisher: Peer = await connect(gw2)
     a_id, b_id = unique("a"), unique("b")
 
-    async def publish(begin: int, end: int) -> list[str]:
-        for number in range(begin, end):
-            await publisher.publish(topic, str(number), 1)
-        return [str(number) for number in range(begin, end)]
-
     async def member(at: MqttAddress, client_id: str) -> Peer:
         peer: Peer = await connect(at, client_id=client_id, clean_start=False, properties=PERSISTENT)
         return peer
@@ -92,20 +89,20 @@ async def test_messages_are_queued_while_all_members_are_offline(
     a, b = await member(gw1, a_id), await member(gw2, b_id)
     await a.subscribe(group)
     await b.subscribe(group)
-    sent = await publish(0, 100)
+    sent = await publish_numbers(publisher, topic, 0, 100)
     assert together(await taken([a, b], 100)) == sent
     await a.client.disconnect()
     await drain_uplink(gw1)
-    alone = await publish(100, 200)
+    alone = await publish_numbers(publisher, topic, 100, 200)
     assert await b.payloads(100) == alone
     await b.client.disconnect()
     await drain_uplink(gw2)
-    parked = await publish(200, 250)
+    parked = await publish_numbers(publisher, topic, 200, 250)
     b = await member(gw1, b_id)
     assert await b.payloads(50) == parked
     await b.client.disconnect()
     b = await member(gw2, b_id)
-    live = await publish(250, 255)
+    live = await publish_numbers(publisher, topic, 250, 255)
     assert await b.payloads(5) == live
 
 
@@ -153,21 +150,16 @@ async def test_queue_prefix_is_a_share_group(
     await first.subscribe(f"$queue/{topic}", qos=1)
     await other.subscribe(f"$share/$queue/{topic}", qos=1)
 
-    async def publish(begin: int, end: int) -> list[str]:
-        for number in range(begin, end):
-            await publisher.publish(topic, str(number), 1)
-        return [str(number) for number in range(begin, end)]
-
-    sent = await publish(0, 20)
+    sent = await publish_numbers(publisher, topic, 0, 20)
     got = await taken([first, other], 20)
     assert together(got) == sent
     assert [len(payloads) for payloads in got] == [10, 10]
     await first.unsubscribe(f"$queue/{topic}")
-    alone = await publish(20, 30)
+    alone = await publish_numbers(publisher, topic, 20, 30)
     assert await other.payloads(10) == alone
     await other.client.disconnect()
     await drain_uplink(gw2)
-    away = await publish(30, 40)
+    away = await publish_numbers(publisher, topic, 30, 40)
     other = await connect(gw1, **persistent)
     assert await other.payloads(10) == away
     assert await other.unsubscribe(f"$queue/{topic}") == (0,)

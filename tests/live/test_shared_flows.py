@@ -13,12 +13,6 @@ from tests.live.raw import drain_uplink
 pytestmark = pytest.mark.integration
 
 
-@pytest.fixture
-def group(topic: str) -> str:
-    """A group that no other test has, on the test's topic."""
-    return f"$share/workers/{topic}"
-
-
 @pytest.mark.mqtt(v5="4.8.2-3")
 async def test_each_member_has_its_own_qos(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, group: str

@@ -8,23 +8,15 @@ from collections.abc import Callable
 import pytest
 
 from admin.stack.gateway import MqttAddress
-from edge.mqtt.packets import PubAck, Publish, Subscribe, Subscription
+from edge.mqtt.packets import PubAck
 from edge.mqtt.properties import Properties
-from edge.mqtt.protocol import ProtocolVersion
-from tests.edge.mqtt.test_reading import read_all
 from tests.live.conftest import Connecting
-from tests.live.raw import Raw, raw_connection
+from tests.live.device import Device
+from tests.live.raw import raw_connection
 
 pytestmark = pytest.mark.integration
 
 PERSISTENT = Properties(topic_alias_maximum=1, session_expiry_interval=600)
-
-
-async def publish_of(raw: Raw) -> Publish:
-    """The next PUBLISH."""
-    [packet] = read_all([await raw.packet()], ProtocolVersion.V5)
-    assert isinstance(packet, Publish)
-    return packet
 
 
 @pytest.mark.parametrize(
@@ -40,19 +32,18 @@ async def test_an_aliased_topic_is_named_once_per_connection(
 ) -> None:
     publisher, client_id = await connect(gw1), unique("aliases")
     async with raw_connection(gw2, 5, client_id, properties=properties) as raw:
-        raw.send(Subscribe(1, (Subscription(f"{topic}/#", 1),)))
-        assert (await raw.packet())[0] == 0x90
+        await Device(raw).subscribe(f"{topic}/#", 1)
         came = []
         for number, name in enumerate(("a", "a", "b", "a")):
             await publisher.publish(f"{topic}/{name}", str(number), min(number, 1))
-            came.append(await publish_of(raw))  # order is only promised within a topic and QoS
+            came.append(await Device(raw).next())  # order is only promised within a topic and QoS
         names = [(each.topic, each.properties.topic_alias) for each in came]
         assert names[2] == (f"{topic}/b", None)
         assert sorted(names[:2] + names[3:]) == [("", 1), ("", 1), (f"{topic}/a", 1)]
     if properties is not PERSISTENT:
         return
     async with raw_connection(gw1, 5, client_id, clean_start=False, properties=PERSISTENT) as raw:
-        again = [await publish_of(raw) for _ in range(3)]
+        again = [await Device(raw).next() for _ in range(3)]
         assert [(each.topic, each.properties.topic_alias, each.dup) for each in again] == [
             (f"{topic}/a", 1, True),
             (f"{topic}/b", None, True),

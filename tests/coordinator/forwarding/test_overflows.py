@@ -284,7 +284,7 @@ async def test_what_is_trimmed_between_an_offline_edges_connack_and_the_grant_ar
 @pytest.mark.parametrize("keeps_offsets", [True, False], ids=["offsets", "reload"])
 @pytest.mark.parametrize(("seed", "limit"), list(enumerate(LIMITS)))
 async def test_a_connection_misses_nothing_and_the_rest_is_counted(client, seed, keeps_offsets, monkeypatch):
-    """After a move, a backlog is reloaded if its edge has no offsets: it is very long, or the edge is older."""
+    """After a move, a backlog is reloaded if its edge has no offsets, because it is very long."""
     if not keeps_offsets:
         monkeypatch.setattr("coordinator.forwarding.backlog._MOST_ENCODED", -1)
     chance, qos = Random(seed), 1 + seed % 2

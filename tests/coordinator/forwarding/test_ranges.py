@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator
 from types import SimpleNamespace
-from typing import Any
 
 import pytest
 
@@ -32,15 +31,11 @@ def reader(cluster: Cluster) -> Iterator[OffsetRangeReader]:
             value, headers = persisted_record.encode_event(what, [0])
         else:
             value, headers = b"%d" % what, message_headers((0, what))
-        producer.produce(cluster.topics.persisted, value, client_id.encode(), 0, headers=headers_of(headers))
+        producer.produce(cluster.topics.persisted, value, client_id.encode(), 0, headers=list(headers))
     assert not producer.flush(TIMEOUT)
     reader = OffsetRangeReader(cluster.kafka, cluster.topics.persisted)
     yield reader
     reader.stop()
-
-
-def headers_of(headers: Any) -> Any:
-    return list(headers)
 
 
 def position(next_offset: int) -> Position:
@@ -87,7 +82,7 @@ def test_an_empty_range_has_no_records(reader: OffsetRangeReader) -> None:
 def test_probe_records_go_to_no_client(cluster: Cluster, reader: OffsetRangeReader) -> None:
     producer = new_producer(cluster.kafka)
     for filter in (probe_record.PROBE_KEY, "a"):
-        headers = headers_of(message_headers((0, 90), filter=filter))
+        headers = list(message_headers((0, 90), filter=filter))
         producer.produce(cluster.topics.persisted, b"", b"a", 0, headers=headers)
     assert not producer.flush(TIMEOUT)
     assert read(reader, {"a": position(12)}, 14) == {"a": [13]}

@@ -7,9 +7,8 @@ from sluicemq.contracts import publish_record
 from sluicemq.contracts.publish_record import RouteHit
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.kafka_config.errors import KafkaNotReadyError
-from sluicemq.kafka_io.offsets import Offsets
-from sluicemq.kafka_io.ranges import RangeReader
 from sluicemq.kafka_io.transactions import Transaction
+from tests.coordinator.publishing.test_batch_publisher import records
 from tests.live.peers import TIMEOUT, Peer, eventually
 
 pytestmark = [pytest.mark.integration, pytest.mark.simulated]
@@ -26,22 +25,19 @@ INVALID = [
 ]
 
 
-def produce(cluster, *records):
+def produce(cluster, *written):
     producer = Producer(
         {"bootstrap.servers": cluster.kafka, "enable.idempotence": True, "message.max.bytes": 3 << 20}
     )
-    for key, value, headers in records:
+    for key, value, headers in written:
         producer.produce(cluster.topics.inbox, value, key, partition=0, headers=headers)
     assert producer.flush(TIMEOUT) == 0
 
 
 def committed(cluster, topic):
-    offsets = Offsets(cluster.kafka, committed=False)
-    ranges = RangeReader(cluster.kafka)
     return [
         publish_record.decode(record.key(), record.value(), record.headers())
-        for partition, end in offsets.ends(topic).items()
-        for record in ranges.records(topic, partition, 0, end)
+        for record in records(cluster, topic)
         if not record.key().startswith((PROBE_KEY.encode(), b"$SYS/broker"))
     ]
 

@@ -6,7 +6,6 @@ from collections.abc import Awaitable, Callable
 from types import SimpleNamespace
 
 import pytest
-from confluent_kafka import TopicPartition
 
 from coordinator.retained import repairs
 from coordinator.retained.service import RetainedService
@@ -14,15 +13,15 @@ from coordinator.services import Services
 from sluicemq.configuration.sections.node import CoordinatorSection
 from sluicemq.contracts import retained_record
 from sluicemq.contracts.ordering import DEFAULT_RULES, TopicPartitioner
-from sluicemq.contracts.partitioner import partition_of
 from sluicemq.contracts.publish_record import MessageProperties, PublishRecord
 from sluicemq.contracts.retained_record import RetainedRecord
 from sluicemq.contracts.tenant_record import TenantRecords
 from sluicemq.kafka_io.appender import Appender
-from sluicemq.kafka_io.clients import new_consumer, new_producer
+from sluicemq.kafka_io.clients import new_producer
 from sluicemq.kafka_io.records import record_headers
 from sluicemq.kafka_io.shared_reader import STATE_SETTINGS, SharedReader
 from sluicemq.telemetry.counters import Counters
+from tests.coordinator.publishing.test_batch_publisher import records
 from tests.live.peers import eventually
 from tests.nodes import PARTITIONS, Cluster
 
@@ -72,8 +71,8 @@ class Node:
         async with asyncio.timeout(TIMEOUT):
             await passed.wait()
 
-    async def append(self, *records: RetainedRecord) -> None:
-        for record in records:
+    async def append(self, *written: RetainedRecord) -> None:
+        for record in written:
             done = asyncio.get_running_loop().create_future()
             self.service._writer.append_again(record, done.set_result)
             assert await asyncio.wait_for(done, TIMEOUT) is None
@@ -90,14 +89,11 @@ class Node:
 
 def in_log(cluster: Cluster, topic: str) -> list[tuple[int, bool]]:
     """The publish offsets of a topic's records in log order, and which are tombstones."""
-    consumer = new_consumer(cluster.kafka, {"enable.partition.eof": True})
-    consumer.assign([TopicPartition(cluster.topics.retained, partition_of(topic.encode(), PARTITIONS), 0)])
     found = []
-    while (message := consumer.poll(TIMEOUT)) is not None and message.error() is None:
+    for message in records(cluster, cluster.topics.retained):
         if message.key() == topic.encode():
             record = retained_record.decode(message.key(), message.value(), record_headers(message))
             found.append((record.offset, message.value() is None))
-    consumer.close()
     return found
 
 

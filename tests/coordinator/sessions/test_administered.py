@@ -10,13 +10,11 @@ from admin.clients.administered import AdministeredClients, open_clients
 from admin.clients.errors import ConflictError, NotFoundError
 from admin.clients.follower import UP
 from admin.stack.gateway import MqttAddress
-from edge.client import Client
-from edge.mqtt.packets import Connect, Publish
 from edge.mqtt.properties import Properties
-from edge.mqtt.protocol import ProtocolVersion
 from sluicemq.contracts.publish_record import PublishRecord
 from sluicemq.contracts.session_event import Subscription
 from sluicemq.contracts.session_record import OFFLINE, SessionRecord
+from tests.live.peers import V5, Peer, within
 
 if TYPE_CHECKING:
     from tests.nodes import Cluster, Starting
@@ -34,31 +32,12 @@ async def administered(cluster: Cluster) -> AsyncIterator[AdministeredClients]:
     await asyncio.to_thread(opened.close)
 
 
-class Visitor:
-    """A client, and what it got."""
-
-    def __init__(self) -> None:
-        self.messages: asyncio.Queue[Publish] = asyncio.Queue()
-        self.client: Client
-
-    @classmethod
-    async def connect(cls, address: MqttAddress, client_id: str, *, clean_start: bool = False) -> Visitor:
-        """Connect with a session that outlives the connection."""
-        visitor = cls()
-        packet = Connect(
-            client_id, ProtocolVersion.V5, clean_start=clean_start, keep_alive=77, user_name="ann",
-            properties=Properties(session_expiry_interval=3600),
-        )  # fmt: skip
-        visitor.client = await Client.connect(address.host, address.port, packet, visitor.messages.put_nowait)
-        return visitor
-
-    async def end(self) -> int | None:
-        """The reason code that ended its connection."""
-        return await asyncio.wait_for(asyncio.shield(self.client.ended), TIMEOUT)
-
-    async def next(self) -> Publish:
-        """The next message received."""
-        return await asyncio.wait_for(self.messages.get(), TIMEOUT)
+async def connect(address: MqttAddress, client_id: str) -> Peer:
+    """Connect with a session that outlives the connection."""
+    lasting = Properties(session_expiry_interval=3600)
+    return await Peer.connect(
+        address, V5, client_id, clean_start=False, keep_alive=77, user_name="ann", properties=lasting
+    )
 
 
 class Operator:
@@ -103,7 +82,7 @@ async def test_a_session_is_administered_from_connect_to_removal(
     )
 
     # the session is visible
-    visitor = await Visitor.connect(first, name)
+    visitor = await connect(first, name)
     seen = await operator.sees(name, lambda session: session.node == "gw1")
     assert (seen.user_name, seen.address, seen.keep_alive, seen.clean_start) == (
         "ann",
@@ -115,7 +94,7 @@ async def test_a_session_is_administered_from_connect_to_removal(
     # subscribing it delivers the retained message
     await operator.do(cluster.publisher.publish, PublishRecord("r/1", b"kept", qos=1, retain=True))
     await operator.do(cluster.subscribe, name, Subscription("r/+", 1, subscription_id=5))
-    got = await visitor.next()
+    [got] = await visitor.take()
     assert (got.topic, got.payload, got.retain) == ("r/1", b"kept", True)
     assert got.properties.subscription_identifiers == (5,)
     assert operator.subscriptions(name) == [("r/+", 1, "device", "gw1")]
@@ -124,7 +103,7 @@ async def test_a_session_is_administered_from_connect_to_removal(
 
     # it can still be subscribed while offline
     await operator.do(cluster.disconnect, name)
-    assert await visitor.end() == 0x98
+    assert await within(visitor.client.ended) == 0x98
     await operator.sees(name, lambda session: session.state == OFFLINE)
     with pytest.raises(ConflictError):
         await operator.do(cluster.disconnect, name)
@@ -132,7 +111,7 @@ async def test_a_session_is_administered_from_connect_to_removal(
     assert ("away/#", 1, "device", "gw1") in operator.subscriptions(name)
 
     # it reconnects to the other gateway with all its subscriptions
-    visitor = await Visitor.connect(other, name)
+    visitor = await connect(other, name)
     assert visitor.client.connected.result().session_present
     await operator.sees(name, lambda session: session.node == "gw2")
     await operator.do(cluster.unsubscribe, name, "r/+")
@@ -146,13 +125,13 @@ async def test_a_session_is_administered_from_connect_to_removal(
 
     # the session is removed
     await operator.do(cluster.clear, name)
-    assert await visitor.end() == 0x98
+    assert await within(visitor.client.ended) == 0x98
     assert await operator.do(
         cluster.view.follower.wait_for, lambda: not cluster.view.subscriptions.count(name), TIMEOUT
     )
     with pytest.raises(NotFoundError):
         await operator.do(cluster.clear, name)
-    visitor = await Visitor.connect(first, name)
+    visitor = await connect(first, name)
     assert not visitor.client.connected.result().session_present
 
     # so is the retained message

@@ -143,18 +143,19 @@ async def test_an_earlier_incarnation_does_not_block_the_client_id(
     _, other = await start("gw2")
     name = unique("old")
     request = ConnectRequested("gw1", "killed", "c-old", False, 300, 5, "DEVICE", 0)
-    await told(gateway, name, request)
+    await send_events(gateway, {name: request})
     assert present(await join(address, name, 300))
     elsewhere = unique("old")
-    await told(gateway, elsewhere, replace(request, connection="c-other"))
+    await send_events(gateway, {elsewhere: replace(request, connection="c-other")})
     assert present(await join(other, elsewhere, 300))
 
 
-async def told(gateway: Gateway, client_id: str, event: SessionEvent) -> None:
-    """Wait until a gateway's event is in its client's log."""
-    durable = asyncio.Event()
-    SessionEvents(gateway.edge.context.link).send(client_id, event, lambda _: durable.set())
-    await durable.wait()
+async def send_events(gateway: Gateway, events: dict[str, SessionEvent]) -> None:
+    """Wait until a gateway's events are in their clients' logs."""
+    durable = Durable()
+    for client_id, event in events.items():
+        SessionEvents(gateway.edge.context.link).send(client_id, event, durable.one())
+    await durable.all()
 
 
 def delayed(topic: str, delay: int) -> Will:
@@ -192,10 +193,8 @@ async def test_a_lost_gateways_wills_are_published_once(
         "expires": killed("g", f"{topic}/expires", 1, properties=Properties(will_delay_interval=60)),
         "resumed": killed("h", f"{topic}/resumed", 60, properties=Properties(will_delay_interval=60)),
     }
-    durable, began_at_ms = Durable(), time.time_ns() // 1_000_000
-    for kind, request in wills.items():
-        SessionEvents(gateway.edge.context.link).send(f"{name}-{kind}", request, durable.one())
-    await durable.all()
+    began_at_ms = time.time_ns() // 1_000_000
+    await send_events(gateway, {f"{name}-{kind}": request for kind, request in wills.items()})
     back = await join(two[0], f"{name}-resumed", 60)
     assert present(back)
     assert not present(await join(two[0], f"{name}-plain"))
@@ -287,9 +286,7 @@ async def test_a_connection_unknown_to_its_gateway_is_released(
     gateway, address = await start("gw3")
     name = unique("u")
     ghost = ConnectRequested("gw3", gateway.edge.context.incarnation, "c-ghost", False, 0, 5, "DEVICE", 0)
-    durable = Durable()
-    SessionEvents(gateway.edge.context.link).send(name, ghost, durable.one())
-    await durable.all()
+    await send_events(gateway, {name: ghost})
     assert not present(await join(two[0], name))
     await join(address, name)
 

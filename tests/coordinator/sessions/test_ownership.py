@@ -65,11 +65,11 @@ def ended(connection: str, node: str = "gw1", expiry: int | None = None, at_ms: 
 
 
 def willing(
-    connection: str, node: str = "gw1", expiry: int = 0, delay: int = 0, clean: bool = False, at_ms: int = 0
+    connection: str, node: str = "gw1", expiry: int = 0, delay: int = 0, at_ms: int = 0
 ) -> SessionEvent:
     """A connect with a will."""
     will = Will("t", b"gone", (), delay)
-    return ConnectRequested(node, f"{node}-boot", connection, clean, expiry, 5, DEVICE, at_ms, will=will)
+    return ConnectRequested(node, f"{node}-boot", connection, False, expiry, 5, DEVICE, at_ms, will=will)
 
 
 def left(connection: str, node: str = "gw1", at_ms: int = 0) -> SessionEvent:
@@ -456,12 +456,7 @@ def granted_at_last(*events: SessionEvent, is_lost: bool) -> Granted:
     effects: list[Effect] = []
     for event in events:
         effects = owned.apply(ID, event, 0)
-    [granted] = [
-        effect.answer
-        for effect in effects
-        if isinstance(effect, Answer) and isinstance(effect.answer, Granted)
-    ]
-    return granted
+    return granted(effects)
 
 
 @pytest.mark.parametrize("is_lost", [False, True])

@@ -41,10 +41,18 @@ def decide(owned, *events):
     )
 
 
+def taken_over(stored=(), offset=0):
+    """A partition whose owner finds these records of sessions, and this committed offset."""
+    latest = {KafkaTopics().sessions: list(stored)}
+    takeover = Mock(
+        partition=0, latest=lambda topic: latest.get(topic, []), resume_offset=lambda *_, **__: offset
+    )
+    return OwnedPartition(takeover, KafkaTopics(), Ownership())
+
+
 @pytest.fixture
 def owned():
-    takeover = Mock(partition=0, latest=lambda _: [], resume_offset=Mock(return_value=0))
-    partition = OwnedPartition(takeover, KafkaTopics(), Ownership())
+    partition = taken_over()
     decide(partition, ConnectRequested(*HOLDER, "c1", False, 60, 5, DEVICE, 0))
     return partition
 
@@ -141,11 +149,8 @@ def test_restored_subscriptions_are_decoded_when_their_session_is_used(use, capl
     }
     values = {key: session_record.encode(value) for key, value in (values | {b"id": session}).items()}
     values |= {b"id\0gone": None, b"id\0damaged": b'{"filter":\0}'}
-    stored = {KafkaTopics().sessions: [Message(key=key, value=value) for key, value in values.items()]}
-    takeover = Mock(
-        partition=0, latest=lambda topic: stored.get(topic, []), resume_offset=Mock(return_value=0)
-    )
-    owned = OwnedPartition(takeover, KafkaTopics(), ownership := Ownership())
+    owned = taken_over([Message(key=key, value=value) for key, value in values.items()])
+    ownership = owned.ownership
     assert ownership.returns.may_have_messages("id")
     assert not caplog.text
     if use == "resume":
@@ -178,11 +183,7 @@ def test_only_idle_sessions_stay_encoded_and_they_behave_like_the_others(is_reve
     stored = [Message(key=key, value=session_record.encode(record)) for key, record in records.items()]
 
     def load():
-        latest = {KafkaTopics().sessions: stored[:: -1 if is_reversed else 1]}
-        takeover = Mock(
-            partition=0, latest=lambda topic: latest.get(topic, []), resume_offset=Mock(return_value=0)
-        )
-        return OwnedPartition(takeover, KafkaTopics(), Ownership()).ownership
+        return taken_over(stored[:: -1 if is_reversed else 1]).ownership
 
     lazy = load()
     assert [name for name, session in sorted(lazy._sessions._records.items()) if type(session) is bytes] == [
@@ -206,10 +207,7 @@ def test_deferred_bookkeeping_survives_a_crash_at_any_point(seed):
     chance, stored, log, committed, open_ids, written = random.Random(seed), {}, [], 0, set(), 0
 
     def load():
-        latest = {KafkaTopics().sessions: [Message(key=key, value=value) for key, value in stored.items()]}
-        takeover = Mock(partition=0, latest=lambda topic: latest.get(topic, []))
-        takeover.resume_offset.return_value = committed
-        return OwnedPartition(takeover, KafkaTopics(), Ownership())
+        return taken_over([Message(key=key, value=value) for key, value in stored.items()], committed)
 
     owned = load()
     log.append(ConnectRequested(*HOLDER, "c1", False, 60, 5, DEVICE, 0))

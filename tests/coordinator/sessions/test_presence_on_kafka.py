@@ -19,8 +19,7 @@ from sluicemq.identity.database import open_database
 from sluicemq.identity.passwords import hash_password
 from sluicemq.identity.stored_credentials import StoredCredentials
 from sluicemq.kafka_io.clients import new_producer
-from sluicemq.kafka_io.offsets import Offsets
-from sluicemq.kafka_io.ranges import RangeReader
+from tests.coordinator.intake.test_inbox import committed
 from tests.coordinator.sessions.test_cluster import join
 from tests.live.peers import eventually
 
@@ -28,12 +27,10 @@ pytestmark = [pytest.mark.integration, pytest.mark.simulated]
 
 
 def published(cluster, client_id):
-    topic, key = cluster.topics.publishes, topic_of(client_id).encode()
     return [
-        publish_record.decode(key, record.value(), record.headers())
-        for partition, end in Offsets(cluster.kafka, committed=False).ends(topic).items()
-        for record in RangeReader(cluster.kafka).records(topic, partition, 0, end)
-        if record.key() == key
+        record
+        for record in committed(cluster, cluster.topics.publishes)
+        if record.topic == topic_of(client_id)
     ]
 
 

@@ -4,19 +4,19 @@ import asyncio
 import itertools
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
-from typing import Any
 
 import pytest
 from confluent_kafka import Producer
 
 from admin.node.combined import Gateway
 from admin.stack.gateway import MqttAddress
-from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel, SubAck, Subscribe, Subscription
+from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
 from sluicemq.contracts.kafka_topics import subscription_partition
 from sluicemq.contracts.subscription_record import DEVICE_KIND, SubscriptionRecord, encode_key, encode_value
 from tests.edge.mqtt.test_reading import read_all
+from tests.live.device import Device
 from tests.live.raw import Raw, raw_connection
 from tests.nodes import PARTITIONS, Cluster, SharedGateways, Starting
 
@@ -65,14 +65,6 @@ class Member:
         self.serving: asyncio.Task[None] | None = None
         self._came = came
 
-    async def next(self) -> Any:
-        [packet] = read_all([await self.raw.packet()], self.raw.version)
-        return packet
-
-    async def subscribe(self, group: str = GROUP, qos: int = 2) -> None:
-        self.raw.send(Subscribe(1, (Subscription(group, qos),)))
-        assert await self.next() == SubAck(1, (qos,))
-
     async def serve(self) -> None:
         while frame := await self.raw.packet():
             [packet] = read_all([frame], self.raw.version)
@@ -84,6 +76,13 @@ class Member:
                 self.raw.send((PubAck if packet.qos == 1 else PubRec)(packet.packet_id))
             self.payloads.append(packet.payload.decode())
             self._came.put_nowait(self.payloads[-1])
+
+    async def unsubscribe(self, group: str) -> None:
+        """Only while no message is under way."""
+        self.serving.cancel()
+        await asyncio.wait([self.serving])
+        await Device(self.raw).unsubscribe(group)
+        self.serving = asyncio.create_task(self.serve())
 
     async def leave(self, expiry: int | None = None) -> None:
         """Disconnect, and wait until the gateway has processed it."""
@@ -100,13 +99,15 @@ class Members:
         self.came: asyncio.Queue[str] = asyncio.Queue()
 
     @asynccontextmanager
-    async def member(self, at: MqttAddress, client_id: str, persistent: bool = True) -> AsyncIterator[Member]:
+    async def member(
+        self, at: MqttAddress, client_id: str, persistent: bool = True, qos: int = 2
+    ) -> AsyncIterator[Member]:
         asked = Properties(session_expiry_interval=3600 if persistent else 0)
         version = ProtocolVersion.V5
         async with raw_connection(at, version, client_id, clean_start=False, properties=asked) as raw:
             member = Member(raw, self.came)
             if not raw.connack[2] & 1:
-                await member.subscribe(self._group)
+                await Device(raw).subscribe(self._group, qos)
             member.serving = asyncio.create_task(member.serve())
             try:
                 yield member

@@ -1,8 +1,7 @@
 """Application share groups on two gateways and a real Kafka; the test stands in for the router."""
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -11,15 +10,16 @@ from confluent_kafka.admin import AdminClient
 
 from admin.node.combined import Gateway
 from admin.stack.gateway import MqttAddress
-from edge.mqtt.packets import PubAck, Publish, SubAck, Subscribe, Subscription, Unsubscribe
+from edge.mqtt.packets import Subscribe, Subscription
 from edge.mqtt.properties import Properties
 from sluicemq.contracts.application_shares import consumer_group, share_target
 from sluicemq.kafka_io.destinations import Destinations
 from sluicemq.kafka_io.topics import create_topics
 from sluicemq.kafka_io.transactions import Transaction
-from tests.edge.mqtt.test_reading import read_all
+from tests.coordinator.shares.test_dispatcher import Members
+from tests.live.device import Device
 from tests.live.peers import eventually
-from tests.live.raw import Raw, raw_connection
+from tests.live.raw import raw_connection
 from tests.new_topics import await_empty, await_leaders
 
 if TYPE_CHECKING:
@@ -39,14 +39,14 @@ class Router:
         self._producer = Producer({"bootstrap.servers": cluster.kafka, "partitioner": "murmur2_random"})
         self.written = 0
 
-    def write(self, count: int, qos: int = 1) -> list[int]:
-        numbers = list(range(self.written, self.written + count))
+    def write(self, count: int, qos: int = 1) -> list[str]:
+        payloads = [str(number) for number in range(self.written, self.written + count)]
         self.written += count
-        self.repeat(numbers, qos)
-        return numbers
+        self.repeat(payloads, qos)
+        return payloads
 
-    def repeat(self, numbers: list[int], qos: int = 1) -> None:
-        for number in numbers:
+    def repeat(self, payloads: list[str], qos: int = 1) -> None:
+        for number in map(int, payloads):
             source = number % 4
             headers: Any = [
                 ("qos", b"%d" % qos), ("topic", b"t/x"), ("id", b"%d:%d" % (source, number)),
@@ -56,62 +56,13 @@ class Router:
         assert not self._producer.flush(30)
 
 
-class Member:
-    """A client that acknowledges what it gets."""
-
-    def __init__(self, raw: Raw, came: asyncio.Queue[int]) -> None:
-        self.raw = raw
-        self.numbers: list[int] = []
-        self.serving: asyncio.Task[None] | None = None
-        self._came = came
-
-    async def subscribe(self, qos: int = 1) -> list[int]:
-        self.raw.send(Subscribe(1, (Subscription(GROUP, qos),)))
-        [packet] = read_all([await self.raw.packet()], self.raw.version)
-        assert isinstance(packet, SubAck)
-        return list(packet.reason_codes)
-
-    def serve(self) -> None:
-        self.serving = asyncio.create_task(self._serve())
-
-    async def _serve(self) -> None:
-        while frame := await self.raw.packet():
-            [packet] = read_all([frame], self.raw.version)
-            if isinstance(packet, Publish):
-                if packet.qos:
-                    self.raw.send(PubAck(packet.packet_id))
-                self.numbers.append(int(packet.payload))
-                self._came.put_nowait(self.numbers[-1])
-
-    async def leave(self) -> None:
-        self.raw.send("E000")
-        assert self.serving is not None
-        await asyncio.wait_for(self.serving, 60)
-
-
-class Members:
-    """Connects members and collects their messages."""
-
+class ApplicationMembers(Members):
     def __init__(self) -> None:
-        self.came: asyncio.Queue[int] = asyncio.Queue()
+        super().__init__(GROUP)
 
-    @asynccontextmanager
-    async def member(self, at: MqttAddress, client_id: str, qos: int = 1) -> AsyncIterator[Member]:
-        asked = Properties(session_expiry_interval=3600)
-        async with raw_connection(at, 5, client_id, clean_start=False, properties=asked) as raw:
-            member = Member(raw, self.came)
-            if not raw.connack[2] & 1:
-                assert await member.subscribe(qos) == [qos]
-            member.serve()
-            try:
-                yield member
-            finally:
-                assert member.serving is not None
-                member.serving.cancel()
-
-    async def take(self, count: int) -> list[int]:
-        async with asyncio.timeout(60):
-            return sorted([await self.came.get() for _ in range(count)])
+    async def take(self, count: int) -> list[str]:
+        """Sorted, because a share topic has several partitions."""
+        return sorted(await super().take(count), key=int)
 
 
 @pytest.fixture
@@ -138,8 +89,8 @@ async def test_subscribing_without_a_share_topic_is_rejected(
 ) -> None:
     _, at = await start("gw1", application_clients="app.*")
     async with raw_connection(at, version, "app1", clean_start=False, properties=expiring(version)) as raw:
-        member = Member(raw, asyncio.Queue())
-        assert await member.subscribe() == [code]
+        raw.send(Subscribe(1, (Subscription(GROUP, 1),)))
+        assert (await Device(raw).next()).reason_codes == (code,)
     assert "share create --kafka" in caplog.text
     assert f" {FILTER}`" in caplog.text
 
@@ -155,30 +106,30 @@ def expiring(version: int) -> Properties:
 async def test_each_message_goes_to_one_member(
     cluster: Cluster, two: Any, unique: Callable[[str], str], published: int, granted: int
 ) -> None:
-    router, members = Router(cluster), Members()
+    router, members = Router(cluster), ApplicationMembers()
     router.write(20)  # before anybody has subscribed
     (_, here), (_, other) = two
     async with (
-        members.member(here, unique("app"), granted) as a,
-        members.member(here, unique("app"), granted) as b,
-        members.member(other, unique("app"), granted) as c,
+        members.member(here, unique("app"), qos=granted) as a,
+        members.member(here, unique("app"), qos=granted) as b,
+        members.member(other, unique("app"), qos=granted) as c,
     ):
         await balanced(cluster, 2)
         sent = router.write(400, published)
         router.repeat(sent[-20:], published)
         sent += router.write(40, published)
         assert await members.take(440) == sent
-        assert all([a.numbers, b.numbers, c.numbers])
+        assert all([a.payloads, b.payloads, c.payloads])
         for member in (a, b, c):  # in order per source
             for source in range(4):
-                mine = [number for number in member.numbers if number % 4 == source]
+                mine = [number for number in map(int, member.payloads) if number % 4 == source]
                 assert mine == sorted(mine)
         assert members.came.empty()
 
 
 @pytest.mark.usefixtures("entity")
 async def test_a_member_on_a_remote_edge(cluster, start, unique):
-    router, members = Router(cluster), Members()
+    router, members = Router(cluster), ApplicationMembers()
     _, combined = await start("gw1", application_clients="app.*")
     _, edge = await start("edge1", application_clients="app.*", role="edge")
     async with members.member(edge, unique("app")) as remote:
@@ -186,14 +137,14 @@ async def test_a_member_on_a_remote_edge(cluster, start, unique):
             assert router.write(10, qos) == await members.take(10)
         async with members.member(combined, unique("app")) as local:
             assert router.write(20) == await members.take(20)
-            assert (len(remote.numbers), len(local.numbers)) == (30, 10)
+            assert (len(remote.payloads), len(local.payloads)) == (30, 10)
 
 
 @pytest.mark.usefixtures("entity")
 async def test_messages_wait_while_no_member_is_connected(
     cluster: Cluster, two: Any, unique: Callable[[str], str]
 ) -> None:
-    router, members = Router(cluster), Members()
+    router, members = Router(cluster), ApplicationMembers()
     (_, here), (_, other) = two
     a, b = unique("app"), unique("app")
     async with members.member(here, a) as first, members.member(here, b) as second:
@@ -201,7 +152,7 @@ async def test_messages_wait_while_no_member_is_connected(
         await first.leave()
         alone = router.write(10)
         assert await members.take(10) == alone
-        assert sorted(second.numbers[-10:]) == alone
+        assert sorted(second.payloads[-10:], key=int) == alone
         await second.leave()
     away = router.write(300)
     router.repeat(away[:5])
@@ -219,14 +170,11 @@ async def test_a_group_whose_offsets_expired_keeps_its_backlog_while_it_has_a_me
     cluster, start, unique, monkeypatch, has_member
 ):
     monkeypatch.setattr("coordinator.shares.applications.start_offsets._CACHED", 0)
-    router, members = Router(cluster), Members()
+    router, members = Router(cluster), ApplicationMembers()
     _, at = await start("gw1", application_clients="app.*")
     async with members.member(at, unique("app")) as first:
         if not has_member:
-            first.serving.cancel()
-            first.raw.send(Unsubscribe(2, (GROUP,)))
-            await first.raw.packet()
-            first.serve()
+            await first.unsubscribe(GROUP)
         await first.leave()
     backlog = router.write(100)
     admin = AdminClient({"bootstrap.servers": cluster.kafka})
@@ -243,11 +191,11 @@ async def test_a_group_whose_offsets_expired_keeps_its_backlog_while_it_has_a_me
 async def test_a_group_has_its_strategy(
     cluster: Cluster, start: Starting, unique: Callable[[str], str]
 ) -> None:
-    router, members = Router(cluster), Members()
+    router, members = Router(cluster), ApplicationMembers()
     _, at = await start("gw1", application_clients="app.*", share_strategies="g=sticky")
     async with members.member(at, unique("app")) as a, members.member(at, unique("app")) as b:
         assert router.write(40) == await members.take(40)
-        assert sorted([a.numbers, b.numbers], key=len)[0] == []
+        assert sorted([a.payloads, b.payloads], key=len)[0] == []
 
 
 @pytest.mark.long
@@ -256,17 +204,17 @@ async def test_a_group_has_its_strategy(
 async def test_a_member_that_unsubscribes_gets_no_more(
     cluster: Cluster, two: Any, unique: Callable[[str], str]
 ) -> None:
-    router, members = Router(cluster), Members()
+    router, members = Router(cluster), ApplicationMembers()
     (_, here), (_, other) = two
     async with members.member(here, unique("app")) as first, members.member(other, unique("app")) as second:
         await balanced(cluster, 2)
         assert router.write(20) == await members.take(20)
-        had = len(first.numbers)
-        first.raw.send(Unsubscribe(2, (GROUP,)))
+        had = len(first.payloads)
+        await first.unsubscribe(GROUP)
         await balanced(cluster, 1)
         assert router.write(40) == await members.take(40)
-        assert len(first.numbers) == had
-        assert len(second.numbers) == 60 - had
+        assert len(first.payloads) == had
+        assert len(second.payloads) == 60 - had
 
 
 @pytest.mark.usefixtures("entity")
@@ -285,7 +233,7 @@ async def test_an_uncommitted_batch_is_delivered_once(
         send_offsets(self, offsets, group)
 
     monkeypatch.setattr(Transaction, "send_offsets", fail)
-    router, members = Router(cluster), Members()
+    router, members = Router(cluster), ApplicationMembers()
     (_, here), (_, other) = two
     async with members.member(here, unique("app")), members.member(other, unique("app")):
         assert router.write(60) == await members.take(60)
@@ -297,12 +245,12 @@ async def test_an_uncommitted_batch_is_delivered_once(
 @pytest.mark.long
 @pytest.mark.usefixtures("entity")
 async def test_a_member_whose_topic_is_unavailable_is_not_chosen(cluster, start, unique, monkeypatch):
-    members, name = Members(), unique("app")
+    members, name = ApplicationMembers(), unique("app")
     monkeypatch.setattr(Destinations, "unavailable", lambda *_: {cluster.topics.application(name)})
     _, address = await start("gw1", application_clients="app.*")
     async with members.member(address, name) as skipped, members.member(address, unique("app")):
         assert Router(cluster).write(20) == await members.take(20)
-        assert not skipped.numbers
+        assert not skipped.payloads
 
 
 @pytest.mark.long
@@ -310,7 +258,7 @@ async def test_records_of_a_recreated_share_topic_are_not_duplicates(
     cluster: Cluster, entity: str, start: Starting, unique: Callable[[str], str]
 ) -> None:
     """Its offsets restart, so they overlap with those of the deleted topic."""
-    members = Members()
+    members = ApplicationMembers()
     _, address = await start("gw1", application_clients="app.*")
     name = unique("app")
     router = Router(cluster)
