@@ -56,9 +56,6 @@ def test_a_providers_state_is_what_the_gateways_report(stored, nodes, state):
     assert provider_state("basic", stored, nodes).text == state
 
 
-def test_counters_have_labels_and_unknown_ones_come_last():
-    assert LABELS.keys() <= Counters().as_dict().keys()
-    assert labelled({"a_new_one": 1, "dropped_large": 1_000}) == [
-        (LABELS["dropped_large"], "1,000"),
-        ("a_new_one", "1"),
-    ]
+def test_every_counter_has_a_label():
+    assert LABELS.keys() == Counters().as_dict().keys()
+    assert labelled({"dropped_large": 1_000}) == [(LABELS["dropped_large"], "1,000")]
