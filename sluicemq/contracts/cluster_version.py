@@ -18,7 +18,10 @@ def encode(version: int) -> tuple[bytes, bytes]:
 
 def decode(value: bytes | None) -> int:
     """A deleted or damaged record counts as none, so that an upgrade writes it again."""
-    return int(value) if value and value.isdigit() else UNNUMBERED
+    try:
+        return int(value or b"")
+    except ValueError:
+        return UNNUMBERED
 
 
 def describe(version: int) -> str:
