@@ -192,11 +192,6 @@ class OutboundFlows:
         return 0 if self._queue is None else len(self._queue)
 
     @property
-    def queued_bytes(self) -> int:
-        """The bytes of queued topics, payloads and properties."""
-        return self._queued_bytes
-
-    @property
     def has_unsent(self) -> bool:
         """Whether any delivery is queued, or waits to be resent."""
         return bool(self._queue or self._resend)

@@ -34,7 +34,6 @@ from edge.mqtt.inflight import Inbound
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.look_ahead import BEGUN, MOST_PACKETS, Answer, Change, LookAhead, independent_changes
 from edge.mqtt.packets import Connect, Disconnect, Packet, PingReq, Publish, PubRel, SubAck, UnsubAck
-from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.protocol import PacketType
 from edge.mqtt.reading import READERS, STEP_BYTES, read_in_steps
 from edge.mqtt.reason_codes import ReasonCode
@@ -335,17 +334,13 @@ class OrderedServerConnection(ServerConnection):
         """When to call ``handle_timeout``. The keep alive stops with the input."""
         return None if self._ending else super().deadline()
 
-    def confirm_subscribe(
-        self, packet_id: int, reasons: Sequence[int], properties: Properties = NO_PROPERTIES
-    ) -> None:
+    def confirm_subscribe(self, packet_id: int, reasons: Sequence[int]) -> None:
         """Send SUBACK. Then ask ``can_resume``."""
-        self._change_confirmed(SubAck(packet_id, tuple(reasons), properties))
+        self._change_confirmed(SubAck(packet_id, tuple(reasons)))
 
-    def confirm_unsubscribe(
-        self, packet_id: int, reasons: Sequence[int], properties: Properties = NO_PROPERTIES
-    ) -> None:
+    def confirm_unsubscribe(self, packet_id: int, reasons: Sequence[int]) -> None:
         """Send UNSUBACK. Then ask ``can_resume``."""
-        self._change_confirmed(UnsubAck(packet_id, tuple(reasons), properties))
+        self._change_confirmed(UnsubAck(packet_id, tuple(reasons)))
 
     def confirm_publish(
         self, packet_id: int, reason: int = ReasonCode.SUCCESS, reason_string: str | None = None

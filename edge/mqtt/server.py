@@ -398,7 +398,7 @@ class ServerConnection(Connection):
             self._send(ConnAck(False, reason))  # [MQTT-3.2.2-4] of 3.1.1
         self._end(reason, will_wanted=False)
 
-    def authenticate(self, reason: int, data: bytes | None = None, reason_string: str | None = None) -> None:
+    def authenticate(self, reason: int, data: bytes | None = None) -> None:
         """Send AUTH: CONTINUE_AUTHENTICATION, or SUCCESS at the end of a re-authentication.
 
         Raises:
@@ -411,26 +411,18 @@ class ServerConnection(Connection):
         is_end = reason == ReasonCode.SUCCESS and self.state is State.CONNECTED
         if reason != ReasonCode.CONTINUE_AUTHENTICATION and not is_end:
             raise LocalProtocolError("a server must not send AUTH with this reason now")  # [MQTT-4.12.0-2]
-        properties = Properties(
-            authentication_method=self._authentication_method,
-            authentication_data=data,
-            reason_string=reason_string,
-        )
+        properties = Properties(authentication_method=self._authentication_method, authentication_data=data)
         self._send(Auth(reason, properties))
 
-    def confirm_subscribe(
-        self, packet_id: int, reasons: Sequence[int], properties: Properties = NO_PROPERTIES
-    ) -> None:
+    def confirm_subscribe(self, packet_id: int, reasons: Sequence[int]) -> None:
         """Answer SUBSCRIBE: for each filter, in order, its granted QoS or a failing reason [MQTT-3.8.4-6]."""
         if self.state is not State.CLOSED:
-            self._send(SubAck(packet_id, tuple(reasons), properties))
+            self._send(SubAck(packet_id, tuple(reasons)))
 
-    def confirm_unsubscribe(
-        self, packet_id: int, reasons: Sequence[int], properties: Properties = NO_PROPERTIES
-    ) -> None:
+    def confirm_unsubscribe(self, packet_id: int, reasons: Sequence[int]) -> None:
         """Send UNSUBACK with a reason code per filter, in order. MQTT 3.x omits the codes."""
         if self.state is not State.CLOSED:
-            self._send(UnsubAck(packet_id, tuple(reasons), properties))
+            self._send(UnsubAck(packet_id, tuple(reasons)))
 
     def disconnect(self, reason: int, properties: Properties = NO_PROPERTIES) -> None:
         """Close the connection, with a DISCONNECT in MQTT 5.0. The will is still published.

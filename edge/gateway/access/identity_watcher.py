@@ -89,14 +89,11 @@ class _Found:
 class IdentityWatcher:
     """Polls in a thread and applies changes in the event loop."""
 
-    def __init__(
-        self, sources: Sources, admitted: Admitted, authenticator: Authenticator, period: float = PERIOD
-    ) -> None:
+    def __init__(self, sources: Sources, admitted: Admitted, authenticator: Authenticator) -> None:
         """Create it in the event loop."""
         self._sources = sources
         self._admitted = admitted
         self._authenticator = authenticator
-        self._period = period
         self._known: dict[Group, int] = {}
         self._is_unavailable = False
         self._timer: asyncio.TimerHandle | None = None
@@ -111,7 +108,7 @@ class IdentityWatcher:
             DatabaseUnavailableError: The database does not answer.
         """
         self._take(await to_daemon_thread(partial(self._ask, {}, set(), [])), set(), set())
-        self._timer = self._loop.call_later(self._period, self._schedule_poll)
+        self._timer = self._loop.call_later(PERIOD, self._schedule_poll)
 
     async def stop(self) -> None:
         """Stop polling."""
@@ -151,7 +148,7 @@ class IdentityWatcher:
             log.error("Polling the identity database failed", exc_info=error)
             self._admitted.needs_recheck = True
         if not self._is_stopped:
-            self._timer = self._loop.call_later(self._period, self._schedule_poll)
+            self._timer = self._loop.call_later(PERIOD, self._schedule_poll)
 
     def _ask(
         self, known: Mapping[Group, int], ids: Iterable[int], present: Sequence[tuple[Connection, Identity]]

@@ -557,6 +557,7 @@ MALFORMED_PACKETS = (
         for filter in NO_SHARES
     ),
     _bad("subscribe, filter a#", V3, "82 07 0002 00026123 00", R.TOPIC_FILTER_INVALID, v3="4.7.1-2"),
+    _bad("subscribe 5, filter a#", (V5,), "82 08 0002 00 00026123 00", R.TOPIC_FILTER_INVALID),
     _bad("subscribe, empty filter", V3, "82 05 0002 0000 00", R.TOPIC_FILTER_INVALID, v3="4.7.3-1"),
     _bad("unsubscribe, no filter", V3, "A2 02 0002", P, v3="3.10.3-2"),
     _bad("unsubscribe, filter +a", V3, "A2 06 0002 00022B61", R.TOPIC_FILTER_INVALID, v3="4.7.1-3"),

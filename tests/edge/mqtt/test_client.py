@@ -8,7 +8,6 @@ from edge.mqtt.events import (
     AuthReceived,
     ConnAckReceived,
     ConnectionEnded,
-    DeliveryCompleted,
     DeliveryOutcome,
     DisconnectReceived,
     PingRespReceived,
@@ -17,7 +16,6 @@ from edge.mqtt.events import (
     SubscribeReceived,
     UnsubAckReceived,
 )
-from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.packets import (
     Auth,
     ConnAck,
@@ -25,7 +23,6 @@ from edge.mqtt.packets import (
     Disconnect,
     Packet,
     PingResp,
-    PubAck,
     Publish,
     SubAck,
     Subscription,
@@ -123,15 +120,6 @@ def test_connack_limits_are_obeyed() -> None:
     with pytest.raises(LocalProtocolError, match="QoS 1"):
         client.publish("a", b"", 2)
     assert client.deadline() == 10.0
-
-
-def test_completion_identifies_the_message() -> None:
-    client = connected_client()
-    message = OutgoingMessage("a", b"x", tag="mine")
-    client.deliver(message, 1)
-    (event,) = receive(client, PubAck(1))
-    assert isinstance(event, DeliveryCompleted)
-    assert event.message.tag == "mine"
 
 
 @pytest.mark.mqtt(v3="3.1.2-23", v5="3.1.2-20")

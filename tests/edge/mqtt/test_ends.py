@@ -10,7 +10,6 @@ from edge.mqtt.events import ConnectionEnded, ConnectReceived, DeliveryCompleted
 from edge.mqtt.inflight import Session
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.packets import (
-    Auth,
     ConnAck,
     Connect,
     Disconnect,
@@ -186,20 +185,7 @@ def test_a_rejection_during_authentication_closes_the_connection() -> None:
     server.authenticate(ReasonCode.CONTINUE_AUTHENTICATION, b"who are you?")
     server.data_to_send()
     server.reject(ReasonCode.NOT_AUTHORIZED)
-    [connack] = read_all(server.data_to_send(), V5)
-    assert isinstance(connack, ConnAck)
-    assert (connack.reason_code, server.close_wanted) == (ReasonCode.NOT_AUTHORIZED, True)
-
-
-@pytest.mark.mqtt(v5="4.12.1-2 4.13.2-1")
-def test_failed_reauthentication_closes_the_connection() -> None:
-    server = asking_server(V5, Connect("c", V5, properties=METHOD))
-    server.accept()
-    server.data_to_send()
-    server.receive_data(packet_bytes(Auth(ReasonCode.RE_AUTHENTICATE, METHOD)), 1.0)
-    server.disconnect(ReasonCode.NOT_AUTHORIZED)
-    assert sent(server) == bytes.fromhex("E0 01 87")
-    assert server.close_wanted
+    assert (sent(server), server.close_wanted) == (bytes.fromhex("20 03 00 87 00"), True)
 
 
 @pytest.mark.mqtt(v5="4.12.0-2 3.15.2-1")

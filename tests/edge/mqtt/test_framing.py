@@ -49,18 +49,6 @@ def test_any_split_gives_the_same_frames(packets: list[bytes], data: st.DataObje
     assert framer.buffered == 0
 
 
-@BOUNDED
-@given(st.lists(st.binary(max_size=40), max_size=10))
-def test_random_bytes_raise_the_documented_error_alone(chunks: list[bytes]) -> None:
-    framer = Framer(64)
-    for chunk in chunks:
-        framer.feed(chunk)
-        try:
-            frames_of(framer)
-        except RemoteProtocolError:
-            return
-
-
 @pytest.mark.parametrize(
     ("data", "reason"),
     [

@@ -7,12 +7,12 @@ from edge.mqtt.inflight import Delivery, Inbound, InboundFlows, OutboundFlows, S
 from edge.mqtt.message import OutgoingMessage
 
 
-def a_delivery(payload: bytes = b"x", qos: int = 1) -> Delivery:
-    return Delivery(OutgoingMessage("t", payload), qos)
+def a_delivery() -> Delivery:
+    return Delivery(OutgoingMessage("t", b"x"), 1)
 
 
-def flows(window: int, queued: int = 10, queued_bytes: int = 1000) -> OutboundFlows:
-    outbound = OutboundFlows(queued, queued_bytes)
+def flows(window: int) -> OutboundFlows:
+    outbound = OutboundFlows(10, 1000)
     outbound.resume(window)
     return outbound
 
@@ -48,41 +48,6 @@ class TestPacketIdentifiers:
 
 
 class TestWindowAndQueue:
-    def test_unfinished_lists_in_flight_then_queued_deliveries(self) -> None:
-        outbound = flows(1)
-        assert list(outbound.unfinished()) == []
-        first, second = a_delivery(), a_delivery()
-        outbound.begin(first)
-        outbound.enqueue(second)
-        assert [(packet is first, packet.packet_id) for packet in outbound.unfinished()] == [
-            (True, 1),
-            (False, 0),
-        ]
-
-    def test_queued_deliveries_wait_for_the_window(self) -> None:
-        outbound = flows(2)
-        first, second, third = a_delivery(), a_delivery(), a_delivery()
-        assert (outbound.begin(first), outbound.begin(second), outbound.begin(third)) == (1, 2, 0)
-        assert outbound.enqueue(third)
-        assert (outbound.in_flight, outbound.queued, outbound.queued_bytes) == (2, 1, 2)
-        assert outbound.next_queued() is None
-        outbound.complete(first)
-        assert outbound.next_queued() is third
-        assert (outbound.in_flight, outbound.queued, outbound.queued_bytes) == (1, 0, 0)
-
-    def test_has_room_follows_the_window(self) -> None:
-        outbound, delivery = flows(1), a_delivery()
-        assert [outbound.has_room, outbound.begin(delivery), outbound.has_room] == [True, 1, False]
-        outbound.complete(delivery)
-        assert outbound.has_room
-
-    def test_queue_is_bounded_by_count_and_by_bytes(self) -> None:
-        outbound = flows(0, queued=3, queued_bytes=100)
-        assert [outbound.enqueue(a_delivery()) for _ in range(4)] == [True, True, True, False]
-        outbound = flows(0, queued=1000, queued_bytes=100)
-        assert [outbound.enqueue(a_delivery(bytes(49))) for _ in range(3)] == [True, True, False]
-        assert outbound.queued_bytes == 100
-
     def test_idle_flows_allocate_nothing(self) -> None:
         outbound = flows(10)
         assert (outbound.in_flight, outbound.queued, outbound.get(1)) == (0, 0, None)

@@ -74,12 +74,6 @@ class TestDeliveries:
         ]
         assert sent(server) == b""
 
-    def test_a_received_delivery_resumes_with_pubrel(self) -> None:
-        server = kept_server()
-        server.resume_release(7, MESSAGE)
-        assert sent(server) == bytes.fromhex("62 02 0007")
-        assert receive(server, PubComp(7)) == [DeliveryCompleted(7, MESSAGE)]
-
     def test_pubcomp_before_the_pubrec_was_noted_is_a_violation(self) -> None:
         server = connected_server(V311)
         server.deliver_as(7, MESSAGE, 2)

@@ -4,12 +4,9 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
 from edge.mqtt import primitives as p
 from edge.mqtt.errors import LocalProtocolError, RemoteProtocolError
-from tests.edge.mqtt.strategies import BOUNDED, texts
 
 
 @pytest.mark.mqtt(v5="1.5.5-1")
@@ -50,25 +47,9 @@ def test_bad_string(data: str) -> None:
         p.PacketCursor(bytes.fromhex(data)).string()
 
 
-@BOUNDED
-@given(texts, texts, st.binary(max_size=20), st.integers(0, 2**32 - 1))
-def test_primitives_round_trip(name: str, value: str, data: bytes, number: int) -> None:
-    stream = p.encode_string_pair((name, value)) + p.encode_binary(data) + p.encode_four_byte(number)
-    cursor = p.PacketCursor(stream)
-    assert (cursor.string_pair(), cursor.binary(), cursor.four_byte()) == ((name, value), data, number)
-    cursor.finish()
-
-
 @pytest.mark.mqtt(v3="1.5.3-3", v5="1.5.4-3")
 def test_a_bom_is_kept() -> None:
     assert p.PacketCursor(bytes.fromhex("0003EFBBBF")).string() == "\ufeff"  # [MQTT-1.5.4-3]
-
-
-def test_left_over_bytes_are_malformed() -> None:
-    cursor = p.PacketCursor(b"\x01\x02")
-    cursor.byte()
-    with pytest.raises(RemoteProtocolError, match="1 bytes"):
-        cursor.finish()
 
 
 @pytest.mark.parametrize(

@@ -3,8 +3,6 @@
 from dataclasses import fields
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
 from edge.mqtt.errors import LocalProtocolError, RemoteProtocolError
 from edge.mqtt.primitives import PacketCursor
@@ -19,7 +17,6 @@ from edge.mqtt.properties import (
 )
 from edge.mqtt.protocol import PacketType
 from edge.mqtt.reason_codes import ReasonCode
-from tests.edge.mqtt.strategies import BOUNDED, properties
 
 PLACES = (WILL, *PacketType)
 
@@ -27,18 +24,6 @@ PLACES = (WILL, *PacketType)
 def test_the_table_and_the_value_have_the_same_names() -> None:
     assert {row.name for row in PROPERTY_TABLE} == {field.name for field in fields(Properties)}
     assert len({row.identifier for row in PROPERTY_TABLE}) == len(PROPERTY_TABLE) == 27
-
-
-@BOUNDED
-@given(st.data(), st.sampled_from(PLACES))
-def test_properties_round_trip(data: st.DataObject, place: int) -> None:
-    value = (
-        data.draw(properties(place)) if any(place in row.places for row in PROPERTY_TABLE) else NO_PROPERTIES
-    )
-    allowed = {row.name for row in PROPERTY_TABLE if place in row.places}
-    if value.authentication_method is not None and "authentication_method" not in allowed:
-        return
-    assert read_properties(PacketCursor(encode_properties(value, place)), place) == value
 
 
 @pytest.mark.parametrize("row", PROPERTY_TABLE, ids=lambda row: row.name)

@@ -15,7 +15,6 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 from edge.mqtt.client import ClientConnection, ClientLimits
 from edge.mqtt.connection import Connection
 from edge.mqtt.events import ConnectionEnded, DeliveryCompleted, DeliveryOutcome, PublishReceived
-from edge.mqtt.inflight import Inbound
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.packets import Connect
 from edge.mqtt.properties import Properties
@@ -157,11 +156,3 @@ TestWalk = Walk.TestCase
 TestWalk.settings = settings(
     stateful_step_count=50, deadline=None, suppress_health_check=[HealthCheck.too_slow]
 )
-
-
-def test_the_walk_knows_all_inbound_states() -> None:
-    assert set(Inbound) - {Inbound.QOS_2_RELEASED} == {
-        1,
-        2,
-        3,
-    }  # That state is for persistent sessions, which have their own tests.

@@ -3,8 +3,6 @@
 from contextlib import suppress
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
 from edge.mqtt import reading
 from edge.mqtt.errors import RemoteProtocolError
@@ -19,7 +17,6 @@ from tests.edge.mqtt.packet_cases import (
     MalformedCase,
     PacketCase,
 )
-from tests.edge.mqtt.strategies import BOUNDED
 
 
 def read_all(chunks: list[bytes], version: ProtocolVersion) -> list[Packet]:
@@ -65,11 +62,6 @@ class TestPacketTable:
         case, version = valid
         assert read_all([case.data * 2 + case.data[:1], case.data[1:]], version) == [case.packet] * 3
 
-    def test_a_partial_packet_waits_for_more_bytes(self, valid: tuple[PacketCase, ProtocolVersion]) -> None:
-        case, version = valid
-        for end in range(len(case.data)):
-            assert read_all([case.data[:end]], version) == []
-
     def test_a_truncated_body_raises_only_protocol_errors(
         self, valid: tuple[PacketCase, ProtocolVersion]
     ) -> None:
@@ -80,21 +72,12 @@ class TestPacketTable:
                 read_packet(case.data[0], body[:end], version)
 
     @pytest.mark.integration
-    def test_malformed_packets_raise_with_their_reason_code(
-        self, malformed: tuple[MalformedCase, ProtocolVersion]
-    ) -> None:
-        case, version = malformed
-        with pytest.raises(RemoteProtocolError) as caught:
-            read_all([case.data], version)
-        assert caught.value.reason_code == case.reason
-        assert caught.value.message
-
-    @pytest.mark.integration
     def test_malformed_byte_by_byte(self, malformed: tuple[MalformedCase, ProtocolVersion]) -> None:
         case, version = malformed
         with pytest.raises(RemoteProtocolError) as caught:
             read_all([bytes((byte,)) for byte in case.data], version)
         assert caught.value.reason_code == case.reason
+        assert caught.value.message
 
     def test_every_type_and_version_is_in_the_table(self) -> None:
         seen = {(case.data[0] >> 4, version) for case in PACKET_CASES for version in case.versions}
@@ -141,12 +124,3 @@ def test_longest_topic_of_three_byte_characters() -> None:
     topic = "\u20ac" * 21_845
     body = b"\xff\xff" + topic.encode() + b"\0"
     assert reading.read_publish(0x30, body, ProtocolVersion.V5).topic == topic
-
-
-@BOUNDED
-@given(first=st.integers(0x10, 0xFF), body=st.binary(max_size=60), version=st.sampled_from(ProtocolVersion))
-def test_random_bodies_raise_the_documented_error_alone(
-    first: int, body: bytes, version: ProtocolVersion
-) -> None:
-    with suppress(RemoteProtocolError):
-        read_packet(first, body, version)

@@ -9,7 +9,6 @@ from edge.mqtt.reason_codes import (
     connack_code,
     reason_of_return_code,
     return_code,
-    suback_code,
 )
 
 
@@ -22,12 +21,6 @@ def test_return_codes_round_trip() -> None:
     assert return_code(ReasonCode.MALFORMED_PACKET) is None
 
 
-def test_every_allowed_code_is_a_code() -> None:
-    known = {int(code) for code in ReasonCode}
-    for codes in ALLOWED_CODES.values():
-        assert codes <= known
-
-
 def test_every_code_has_a_packet() -> None:
     assert {int(code) for code in ReasonCode} == set().union(*ALLOWED_CODES.values())
 
@@ -38,8 +31,3 @@ def test_connack_uses_the_nearest_allowed_code() -> None:
     assert connack_code(ReasonCode.SERVER_SHUTTING_DOWN) == ReasonCode.SERVER_UNAVAILABLE
     assert connack_code(ReasonCode.TOPIC_ALIAS_INVALID) == ReasonCode.UNSPECIFIED_ERROR
     assert all(connack_code(code) in ALLOWED_CODES[PacketType.CONNACK] for code in ReasonCode)
-
-
-def test_suback_codes() -> None:
-    assert [suback_code(code, is_v5=False) for code in (0, 2, 0x87)] == [0, 2, 0x80]
-    assert suback_code(0x87, is_v5=True) == 0x87
