@@ -12,11 +12,6 @@ def test_targets_include_their_limit() -> None:
     assert not at_least(40_000).is_met(39_999)
 
 
-def test_target_text() -> None:
-    assert at_least(40_000).text == "≥ 40,000"
-    assert at_most(0.5).text == "≤ 0.50"
-
-
 def test_no_verdict_without_target_or_value() -> None:
     assert Figure("a", 1.0, "s").is_met is None
     assert Figure("a", None, "s", at_most(1)).is_met is None

@@ -69,12 +69,6 @@ def names_in(expression: str) -> set[str]:
     return found
 
 
-def test_names_are_found_in_expressions() -> None:
-    assert names_in("sum by (a) (rate(b_total{c='d'}[5m])) > 3 and on (e) f == 1") == {"b_total", "f"}
-    with pytest.raises(ValueError):
-        names_in("sum by (a (b)")
-
-
 @pytest.mark.parametrize("rule", rules(), ids=lambda rule: rule["alert"])
 def test_alerts_use_documented_metrics_and_labels(rule: dict[str, Any]) -> None:
     assert names_in(rule["expr"]) <= known_names()

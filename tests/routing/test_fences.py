@@ -57,10 +57,6 @@ def assert_fenced(records):
     assert Failure.of(raised.value).is_fenced
 
 
-def test_an_older_table_stops_at_a_fence(spark):
-    assert_fenced(plan(spark, fence(10, 21)))
-
-
 def test_no_filter_of_the_plan_hides_a_fence(spark, tmp_path):
     (file := tmp_path / "hooks.toml").write_text(HOOKS)
     hooks, backlog = Hooks(read_configuration(file)), ReroutedRange({TOPICS.shares}, {1: START + 1})

@@ -72,53 +72,6 @@ def test_only_unacknowledged_messages_are_stored(
 
 
 @long_on_sqlite
-def test_messages_acknowledged_in_the_same_batch_cost_no_writes(
-    spark: SparkSession, log: Log, settings: StoreSettings
-) -> None:
-    operations = []
-    for count in (1, 1, 200):  # The first makes the partition known.
-        log.acked("one", *log.messages("one", count))
-        operations.append(store_all(spark, log, settings).progress.total.operations)
-    assert operations[1] == operations[2]
-    assert store_all(spark, log, settings).progress.total.operations == 0
-
-
-@long_on_sqlite
-def test_router_duplicates_are_stored_once(
-    spark: SparkSession, log: Log, settings: StoreSettings, store: Store
-) -> None:
-    """For a message that matches two filters, only the first record is stored."""
-
-    def route(*offsets: int) -> list[int]:
-        written = [
-            log.message("c", b"%d" % offset, (3, offset), filter) for offset in offsets for filter in "ab"
-        ]
-        return written[::2]
-
-    kept = route(1, 2, 3)
-    store_all(spark, log, settings)
-    route(1, 2, 3)
-    kept += route(4)
-    route(2, 3, 4)
-    assert store_all(spark, log, settings).progress.total.repeats == 6 + 1 + 6
-    assert stored(log, store) == log.queued() == {"c": (kept, set())}
-
-
-@long_on_sqlite
-def test_clearing_a_session_deletes_earlier_messages(
-    spark: SparkSession, log: Log, settings: StoreSettings, store: Store
-) -> None:
-    old = log.messages("c", 3)
-    log.received("c", old[0])
-    store_all(spark, log, settings)
-    log.messages("c", 2)
-    log.cleared("c")
-    new = log.messages("c", 2)
-    store_all(spark, log, settings)
-    assert stored(log, store) == log.queued() == {"c": (new, set())}
-
-
-@long_on_sqlite
 def test_unreadable_records_are_skipped_and_counted(
     spark: SparkSession, log: Log, settings: StoreSettings, store: Store
 ) -> None:

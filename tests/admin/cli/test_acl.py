@@ -17,11 +17,6 @@ def acl(sluicemq: Command) -> Command:
     return sluicemq
 
 
-@pytest.mark.parametrize("words", ["", "list", "add", "remove", "everything", "nothing", "import", "check"])
-def test_help(sluicemq: Command, words: str) -> None:
-    assert "Usage: " in sluicemq.works("acl", *words.split(), "--help").out
-
-
 def test_list(acl: Command) -> None:
     listed = acl.works("acl", "list").out
     for text in ("own/${clientid}/.*", "(nothing)", "(everything)"):

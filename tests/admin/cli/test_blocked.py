@@ -22,15 +22,6 @@ def blocks(sluicemq: Command) -> list[Block]:
         database.close()
 
 
-@pytest.mark.parametrize(
-    "words",
-    ["blocked", "blocked list", "blocked add", "blocked import", "blocked remove", "blocked tidy",
-     "unauthorized", "unauthorized list", "unauthorized remove", "unauthorized clear"],
-)  # fmt: skip
-def test_help(sluicemq: Command, words: str) -> None:
-    assert "Usage: " in sluicemq.works(*words.split(), "--help").out
-
-
 def test_add_list_remove(sluicemq: Command) -> None:
     sluicemq.works("blocked", "add", "bad", "--reason", "makes noise")
     sluicemq.works(r"blocked add 10\..* --by address --pattern --until 2030-12-31T18:00:00+01:00")

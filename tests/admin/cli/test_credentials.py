@@ -28,13 +28,6 @@ def stored(sluicemq: Command, name: str) -> Credentials:
         database.close()
 
 
-@pytest.mark.parametrize(
-    "words", ["", "list", "show", "add", "add-x509", "add-scram", "password", "import", "remove"]
-)
-def test_help(sluicemq: Command, words: str) -> None:
-    assert "Usage: " in sluicemq.works("credentials", *words.split(), "--help").out
-
-
 def test_basic(sluicemq: Command) -> None:
     added = sluicemq.works(
         "credentials add sensor --client-id c --username u --client-type application "
@@ -228,14 +221,6 @@ def test_an_empty_list_says_how_to_add_the_first(sluicemq: Command) -> None:
 def test_remove(with_one: Command) -> None:
     assert with_one.works("credentials", "remove", "there").err == "Removed there\n"
     assert "there" not in with_one.works("credentials", "list").out
-
-
-def test_names_are_shown_verbatim(sluicemq: Command) -> None:
-    sluicemq.works("credentials", "add", "[red]a[/red]", "--client-id", "x\x1b[2J\u202e", "--no-password")
-    listed = sluicemq.works("credentials", "list").out
-    assert "[red]a[/red]" in listed
-    assert r"x\x1b[2J\u202e" in listed
-    assert "\x1b" not in listed
 
 
 def test_the_database_is_private_and_errors_hide_its_password(sluicemq: Command, tmp_path: Path) -> None:

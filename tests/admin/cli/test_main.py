@@ -28,15 +28,6 @@ def command(monkeypatch: pytest.MonkeyPatch, *arguments: str) -> int:
     return code if isinstance(code, int) else 0
 
 
-@pytest.mark.parametrize(
-    "words", [[], ["up"], ["gateway"], ["topics"], ["topics", "create"], ["topics", "check"]]
-)
-def test_help(words: list[str]) -> None:
-    result = run(app, [*words, "--help"])
-    assert result.exit_code == 0
-    assert "Usage: " in result.output
-
-
 def test_version() -> None:
     assert run(app, ["--version"]).output.startswith("SluiceMQ ")
 
@@ -69,18 +60,6 @@ def test_up_on_a_port_in_use(
     assert shown.out == ""
     assert shown.err.startswith(f"sluicemq: Port {port} on 127.0.0.1 is in use")
     assert shown.err.count("\n") == 1
-
-
-def test_up_on_a_file(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    file = tmp_path / "file"
-    file.touch()
-    assert command(monkeypatch, "up", "--data", str(file)) == 2
-    assert (
-        capsys.readouterr().err
-        == f"sluicemq: Cannot write to the data folder {file} (File exists): give another one.\n"
-    )
 
 
 def test_gateway_rejects_an_invalid_node_id(

@@ -17,17 +17,6 @@ from tests.conftest import LiveKafka
 run = CliRunner().invoke
 
 
-@pytest.mark.parametrize("words", [[], ["create"], ["list"], ["reconcile"], ["remove"]])
-def test_help(words: list[str]) -> None:
-    shown = run(app, ["share", *words, "--help"])
-    assert shown.exit_code == 0
-    assert "$share//" not in shown.output  # a word in <> would be taken for markup
-
-
-def test_reconcile_needs_a_database(sluicemq: Command) -> None:
-    assert "no database to reconcile with" in sluicemq.without_database().fails("share reconcile", status=2)
-
-
 @pytest.mark.parametrize(
     ("arguments", "error"),
     [

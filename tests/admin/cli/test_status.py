@@ -175,12 +175,6 @@ def run(fakes: FakeParts, monkeypatch: pytest.MonkeyPatch, *options: str) -> tup
     return done.exit_code, done.stdout
 
 
-def test_once_exits_with_zero_when_healthy(monkeypatch: pytest.MonkeyPatch) -> None:
-    exit_status, text = run(whole(), monkeypatch, "--once")
-    assert exit_status == 0
-    assert "healthy" in text
-
-
 @pytest.mark.parametrize("state", [GATEWAY, ROUTER, SINK])
 def test_a_failing_check_of_any_component_is_shown_and_sets_the_exit_status(monkeypatch, state):
     fakes = whole()

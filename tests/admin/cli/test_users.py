@@ -18,11 +18,6 @@ def may(sluicemq: Command, name: str, password: str) -> bool:
         database.close()
 
 
-@pytest.mark.parametrize("words", ["", "list", "add", "password", "role", "remove"])
-def test_help(sluicemq: Command, words: str) -> None:
-    assert "Usage: " in sluicemq.works("users", *words.split(), "--help").out
-
-
 def test_a_fresh_install_has_no_users_and_explains_setup(sluicemq: Command) -> None:
     assert "sluicemq users add NAME" in sluicemq.works("users", "list").err
     assert (

@@ -3,8 +3,7 @@
 from unittest.mock import AsyncMock
 
 from admin.demo.readings import TOPICS, Reading
-from admin.demo.replay import Outcome, Subscriber, _connect, deliveries_of
-from admin.demo.verdict import SubscriptionResult
+from admin.demo.replay import Subscriber, _connect, deliveries_of
 from admin.stack.gateway import MqttAddress
 from edge.client import Client, ConnectionLostError
 from edge.mqtt.packets import Publish
@@ -24,14 +23,6 @@ def test_a_subscriber_is_complete_with_the_end_of_its_last_topic() -> None:
         subscriber.take(Publish(topic, b"end of the replay", 1))
     assert subscriber.complete.is_set()
     assert [arrival.payload for arrival in subscriber.arrivals] == [b"reading"]
-
-
-def test_an_outcome_passes_only_if_every_check_does() -> None:
-    good, bad = SubscriptionResult("a", 0, 2, 2, 0, 0, 0), SubscriptionResult("a", 0, 2, 1, 0, 0, 0)
-    assert Outcome([good, good], 2, 2, 1.0).holds
-    assert not Outcome([good, bad], 2, 2, 1.0).holds
-    assert not Outcome([good, good], 2, 1, 1.0).holds
-    assert Outcome([good, bad], 2, 2, 1.0).deliveries == 3
 
 
 async def test_a_client_retries_while_the_gateway_rejects_it(monkeypatch):

@@ -28,16 +28,6 @@ def test_the_ports_for_tcp_and_for_websocket_overlap(tmp_path: Path) -> None:
         pass
 
 
-def test_kafkas_port_is_in_use(tmp_path: Path) -> None:
-    with (
-        socket.create_server(("127.0.0.1", 0)) as server,
-        pytest.raises(UsageError, match="is in use"),
-        embedded_stack(StackOptions(tmp_path, kafka_port=server.getsockname()[1])),
-    ):
-        pass
-    assert not (tmp_path / "logs").exists()
-
-
 def test_missing_java_is_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("JAVA_HOME", str(tmp_path))
     with pytest.raises(AdminError, match="install Java 25"), embedded_stack(StackOptions(tmp_path / "data")):

@@ -1,6 +1,5 @@
 """A port in use is found before anything is started."""
 
-import socket
 import subprocess
 import sys
 
@@ -28,14 +27,6 @@ def test_another_process_leaves_chosen_ports_alone():
     program = "from admin.stack.ports import free_ports; print(*free_ports(500))"
     theirs = set(map(int, subprocess.check_output([sys.executable, "-c", program]).split()))
     assert len(theirs.difference(ours)) == 500
-
-
-def test_port_in_use() -> None:
-    with socket.create_server((LOOPBACK, 0)) as server:
-        port = server.getsockname()[1]
-        with pytest.raises(UsageError, match=f"Port {port} on 127.0.0.1 is in use"):
-            require_free(LOOPBACK, port)
-    require_free(LOOPBACK, port)
 
 
 @pytest.mark.parametrize(

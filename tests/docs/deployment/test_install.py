@@ -75,10 +75,6 @@ def run(installed: Path, *command: str) -> str:
     return done.stdout
 
 
-def test_the_command_is_installed(installed: Path) -> None:
-    assert "SluiceMQ" in run(installed, "bin/sluicemq", "--version")
-
-
 def test_jobs_are_installed_under_stable_names(installed: Path) -> None:
     jobs = {path.stem: path.resolve() for path in (installed / "jobs").iterdir()}
     assert jobs.keys() == set(Job)

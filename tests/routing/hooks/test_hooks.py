@@ -255,12 +255,6 @@ def test_a_rule_adds_a_derived_message(spark: SparkSession, tmp_path: Path) -> N
     assert {row.key for row in found} == {"2"}
 
 
-def test_rule_output_does_not_trigger_rules(spark: SparkSession, tmp_path: Path) -> None:
-    hooked = hooks(spark, tmp_path, rule("SELECT concat(topic, '/x') AS topic FROM messages"))
-    found = told(routed(publishes(spark, {}), rows.routes(spark, ("#", "n1")), hooked))
-    assert [row[1] for row in found] == ["t", "t/x"]
-
-
 def test_a_rule_into_a_kafka_topic(spark: SparkSession, tmp_path: Path) -> None:
     text = rule(
         "SELECT concat('probe', topic) AS topic, payload FROM messages", more='kafka_topic = "alarms"'

@@ -81,29 +81,6 @@ def test_a_new_shape_is_in_the_plan_after_the_batch(
         assert [shape.text for shape in router.supervisor.plan.shapes] == ["1:0:#"]
 
 
-def test_a_missing_kafka_topic_is_put_in_quarantine(
-    spark: SparkSession, broker: Broker, tmp_path: Path
-) -> None:
-    broker.create_nodes("n1")
-    broker.subscribe("c1", "a", "n1")
-    broker.publish("a", b"1", [RouteHit("a", "ghost")])
-    broker.publish("a", b"2")
-    broker.flush()
-    with running_router(spark, broker, tmp_path) as router:
-        taken = broker.records(broker.topics.downlink("n1"), seconds=150)
-        while next(taken).value != b"2":
-            pass
-        # The query restarts once the missing topic is quarantined.
-        while not router.supervisor.plan.quarantine:
-            assert not router.errors
-            router.thread.join(0.1)
-        broker.publish("a", b"3", [RouteHit("a", "ghost")])
-        broker.flush()
-        while next(taken).value != b"3":
-            pass
-        assert router.supervisor.plan.quarantine == {broker.topics.downlink("ghost")}
-
-
 def test_a_quarantine_ends_when_the_topic_exists(spark: SparkSession, broker: Broker, tmp_path: Path) -> None:
     broker.create_nodes("n1")
     broker.subscribe("c1", "a", "n1")

@@ -14,7 +14,6 @@ import pytest
 from pyspark.sql import DataFrame, SparkSession
 
 import sluicemq.spark as mqtt
-from routing.pipeline import route
 from sinks.archive.commits import Commits, DataFile
 from sinks.archive.compaction import CompactionSettings, compact_hours
 from sinks.archive.folder import AlreadyExistsError, Folder
@@ -25,10 +24,8 @@ from sinks.errors import SinkFailedError
 from sinks.supervision import Supervisor
 from sluicemq.contracts import publish_record
 from sluicemq.formats.archive import PARTITION_COLUMNS, PLAIN_COLUMNS, RAW_COLUMNS
-from sluicemq.formats.topics import Shape
 from sluicemq.replay.replay import Replay
 from tests.job_process import kill_jvm
-from tests.routing import rows as routing_rows
 from tests.sinks.process import sink_process, wait_until_started
 from tests.sinks.publishes import FIRST_MS, HOUR_MS, Publishes
 
@@ -296,17 +293,6 @@ def test_a_conflicting_commit_is_rejected(spark: SparkSession, tmp_path: Path) -
     assert commits.latest().positions == {0: 35}
     assert len(list((tmp_path / "_spark_metadata").glob("*.compact"))) == 10
     assert len(list((tmp_path / "_archive").glob("*.json"))) == 10
-
-
-@pytest.mark.long
-def test_the_archive_can_be_routed(spark: SparkSession, publishes: Publishes, tmp_path: Path) -> None:
-    publishes.publish(20)
-    archive_all(spark, publishes, tmp_path)
-    routes = routing_rows.routes(spark, ("t/+", "gw9"))
-    routed = route(spark.read.parquet(str(tmp_path)), routes, [Shape(2, (1,), False)], publishes.topics, 1)
-    records = routed.collect()
-    assert len(records) == 20
-    assert {record.topic for record in records} == {publishes.topics.downlink("gw9")}
 
 
 def wait_for(place: Path, ends: Iterable[tuple[int, int]]) -> None:

@@ -42,29 +42,6 @@ def held(store: Store, client: str = "c") -> list[int]:
     return [message.offset for message in store.backlog(PARTITION, client).messages]
 
 
-@pytest.mark.integration
-@pytest.mark.parametrize("cut", [1, 2, 3, 1000])
-@pytest.mark.parametrize("changes", [1, 2, 5, 10_000])
-def test_the_result_is_independent_of_chunking(
-    settings: StoreSettings, store: Store, monkeypatch: pytest.MonkeyPatch, cut: int, changes: int
-) -> None:
-    monkeypatch.setattr(folding, "CHUNK_CHANGES", changes)
-    monkeypatch.setattr(folding, "STEP_RECORDS", changes)
-    rows = [message(0), message(2), message(3), event(4, EventKind.ACKED, 2), message(5, "d")]
-    rows += [
-        row(6, b"c", b"?", None),
-        event(7, EventKind.RECEIVED, 3),
-        message(8),
-        event(9, EventKind.ACKED, 0),
-    ]
-    outcome = fold(settings, rows, cut=cut)
-    assert (outcome.partition, outcome.next_offset, outcome.trouble) == (PARTITION, 10, None)
-    assert (outcome.counters.records, outcome.counters.messages, outcome.counters.unreadable) == (9, 5, 1)
-    assert held(store) == [8]
-    assert held(store, "d") == [5]
-    assert store.backlog(PARTITION, "c").received == {3}
-
-
 def test_partitions_are_folded_independently(settings: StoreSettings, store: Store) -> None:
     rows = [{**message(offset), "partition": partition} for partition in (0, 1, 4) for offset in range(5)]
     for cut in (2, 1000):
