@@ -13,7 +13,7 @@ PasswordStdin = Annotated[
 ]
 
 
-def read_password(*, from_stdin: bool, what: str = "Password") -> str:
+def read_password(*, from_stdin: bool) -> str:
     """Prompt twice for a password, or read the first line of stdin.
 
     Raises:
@@ -24,7 +24,7 @@ def read_password(*, from_stdin: bool, what: str = "Password") -> str:
             raise UsageError(
                 "There is no terminal to ask for the password: give it on stdin, with --password-stdin."
             )
-        return str(typer.prompt(what, hide_input=True, confirmation_prompt=True, err=True))
+        return str(typer.prompt("Password", hide_input=True, confirmation_prompt=True, err=True))
     try:
         password = sys.stdin.readline(MAX_NAME_BYTES + 3)  # room for a byte order mark and CRLF
         password.encode()  # stdin turns bytes that are not UTF-8 into surrogates

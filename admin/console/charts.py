@@ -22,9 +22,7 @@ class Series:
     points: Sequence[Point]
 
 
-def lines(
-    series: Sequence[Series], *, unit: str = "", is_stacked: bool = False, is_count: bool = False
-) -> dict[str, Any]:
+def lines(series: Sequence[Series], *, unit: str = "", is_count: bool = False) -> dict[str, Any]:
     """Return the options of a line chart."""
     return {
         "color": list(COLOURS),
@@ -62,18 +60,15 @@ def lines(
             "splitNumber": 4,
             "splitLine": {"lineStyle": {"color": _GRID}},
         },
-        "series": [_line(line, is_stacked) for line in series],
+        "series": [_line(line) for line in series],
     }
 
 
-def _line(series: Series, is_stacked: bool) -> dict[str, Any]:
-    line: dict[str, Any] = {
+def _line(series: Series) -> dict[str, Any]:
+    return {
         "name": series.name,
         "type": "line",
         "showSymbol": len(series.points) < 3,
         "lineStyle": {"width": 2},
         "data": [list(point) for point in series.points],
     }
-    if is_stacked:
-        line |= {"stack": "all", "areaStyle": {"opacity": 0.25}}
-    return line

@@ -110,14 +110,12 @@ class Listing:
         *,
         empty: str,
         search: str | None = "Search",
-        page_size: int = PAGE_SIZE,
         by_tenant: bool = False,
     ) -> None:
         """`caption` names the rows for screen readers; `empty` is shown if there are none."""
         self._view = view
         self._fetch = fetch
         self._columns = columns
-        self._page_size = page_size
         self._actions = {action.label: action for action in actions}
         self._empty = empty
         self._offset = 0
@@ -167,14 +165,14 @@ class Listing:
         with self._view.showing_errors():
             total, rows = await self._fetch(self._request(needle))
             if not rows and self._offset and asked == self._asked:
-                self._offset = max(0, (total - 1) // self._page_size * self._page_size)
+                self._offset = max(0, (total - 1) // PAGE_SIZE * PAGE_SIZE)
                 total, rows = await self._fetch(self._request(needle))
             if asked == self._asked:  # otherwise a newer request supersedes this one
                 self._show(needle, total, rows)
 
     def _request(self, needle: str) -> PageRequest:
         tenant = (self._tenant.value or "").strip() if self._tenant else ""
-        return PageRequest(needle, self._offset, self._page_size, self._sort, self._descending, tenant)
+        return PageRequest(needle, self._offset, PAGE_SIZE, self._sort, self._descending, tenant)
 
     def _show(self, needle: str, total: int, rows: Sequence[Row]) -> None:
         self._total = total
@@ -186,7 +184,7 @@ class Listing:
         self._table.update()
         first = self._offset + 1
         last = self._offset + len(rows)
-        many = self._total > self._page_size
+        many = self._total > PAGE_SIZE
         self._count.set_text(
             f"{first:,}–{last:,} of {self._total:,}" if many else f"{self._total:,} in total"
         )
@@ -213,7 +211,7 @@ class Listing:
         await self.reload()
 
     async def _turn(self, pages: int) -> None:
-        self._offset = max(0, self._offset + pages * self._page_size)
+        self._offset = max(0, self._offset + pages * PAGE_SIZE)
         await self.refresh()
 
     async def _act(self, event: GenericEventArguments) -> None:

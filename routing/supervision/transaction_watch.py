@@ -1,7 +1,7 @@
 """Finds a transaction that stays open in a topic that other programs may write. Readers cannot pass it."""
 
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 
 from sluicemq.kafka_config.timeouts import round_trip
 from sluicemq.kafka_io import Kafka, KafkaException
@@ -16,11 +16,8 @@ OPEN_SECONDS = 15.0
 class TransactionWatch:
     """One thread calls `update`, and any may ask."""
 
-    def __init__(
-        self, kafka: Kafka, topics: Iterable[str], clock: Callable[[], float] = time.monotonic
-    ) -> None:
+    def __init__(self, kafka: Kafka, topics: Iterable[str]) -> None:
         self._kafka = kafka
-        self._clock = clock
         self._open: dict[str, dict[tuple[int, int], float]] = {topic: {} for topic in topics}
         """By topic, partition and first offset: when a transaction was first seen."""
         self._lasting: dict[str, str | None] = dict.fromkeys(self._open)
@@ -29,7 +26,7 @@ class TransactionWatch:
         """Compare each partition's last stable offset with its end. Blocks."""
         limit = round_trip(self._kafka).limit(OPEN_SECONDS, 20)
         for topic, earlier in self._open.items():
-            now = self._clock()
+            now = time.monotonic()
             found = self._open[topic] = {place: earlier.get(place, now) for place in self._find(topic)}
             lasting = (place for place, since in found.items() if now - since >= limit)
             self._lasting[topic] = next(
