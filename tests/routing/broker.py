@@ -1,7 +1,7 @@
 """A test's view of Kafka: create topics, write records as a gateway does, read what the router wrote."""
 
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
@@ -13,6 +13,7 @@ from sluicemq.contracts import probe_record, publish_record, retained_record, su
 from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics, subscription_partition
 from sluicemq.contracts.publish_record import PublishRecord, RouteHit
 from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.routed_record import decode_route
 from sluicemq.contracts.subscription_record import SubscriptionRecord
 from tests.new_topics import TIMEOUT, await_leaders
 
@@ -165,6 +166,21 @@ class Broker:
             if len(taken) == count:
                 return taken
         raise AssertionError(f"{len(taken)} of {count} records came to {node}")
+
+
+def messages(records: Iterable[Taken]) -> Iterator[Taken]:
+    """The records without the answers to probes and markers."""
+    return (record for record in records if not probe_record.is_answer(record.headers))
+
+
+def deduplicated(records: Iterable[Taken]) -> Iterator[Taken]:
+    """The records that a consumer keeps: those above the highest offset so far of their source partition."""
+    highest: dict[int, int] = {}
+    for record in records:
+        route = decode_route(record.headers)
+        if route.offset > highest.get(route.partition, -1):
+            highest[route.partition] = route.offset
+            yield record
 
 
 def _taken(message: Message) -> Taken:

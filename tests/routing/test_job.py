@@ -14,9 +14,9 @@ from bench.relay import KafkaRelay
 from routing.job import ACTIVE, STANDING_BY, parse_arguments
 from routing.supervision.router_log import RouterLog
 from routing.supervision.supervisor import PROOF_RECORDS
-from sluicemq.contracts.probe_record import is_answer
 from sluicemq.contracts.routed_record import decode_route
 from tests.job_process import job_process, kill_jvm, wait_until_started
+from tests.routing.broker import deduplicated, messages
 from tests.spark_session import submit_environment
 
 TOPICS = 7
@@ -56,14 +56,9 @@ def traffic(broker, sent):
 
 def delivered(broker, count):
     """The numbers by topic, deduplicated as a gateway does it."""
-    numbers, highest = defaultdict(list), {}
-    for record in broker.records(broker.topics.downlink("n1")):
-        route = decode_route(record.headers)
-        if not is_answer(record.headers) and route.offset > highest.get(route.partition, -1):
-            highest[route.partition] = route.offset
-            numbers[route.topic].append(int(record.value))
-            if sum(map(len, numbers.values())) == count:
-                break
+    numbers, records = defaultdict(list), broker.records(broker.topics.downlink("n1"))
+    for record in itertools.islice(deduplicated(messages(records)), count):
+        numbers[decode_route(record.headers).topic].append(int(record.value))
     return numbers
 
 

@@ -20,12 +20,6 @@ def wait_for(broker, topic, payload):
     assert any(record.value == payload for record in broker.records(topic, seconds=120))
 
 
-def wait_until(router, condition):
-    while not condition():
-        assert not router.errors
-        router.thread.join(0.1)
-
-
 def publish(broker, payload):
     broker.publish("a", payload)
     broker.flush()
@@ -56,10 +50,10 @@ def test_a_deleted_topic_does_not_block_later_batches(spark, broker, tmp_path, d
             publish(broker, b"during")
             return application in router.supervisor.plan.missing
 
-        wait_until(router, is_noticed)
+        router.wait_until(is_noticed)
         # A commit flushes the producer, so it never happens while that holds a record for the deleted topic.
         commits = set(tmp_path.glob("scratch/*/commits/[0-9]*"))
-        wait_until(router, lambda: set(tmp_path.glob("scratch/*/commits/[0-9]*")) - commits)
+        router.wait_until(lambda: set(tmp_path.glob("scratch/*/commits/[0-9]*")) - commits)
         publish(broker, b"after")
         wait_for(broker, downlink, b"after")
 
@@ -79,7 +73,7 @@ def test_restored_and_removed_nodes_block_nothing_and_can_return(spark, broker, 
         assert removed in router.supervisor.plan.skipped
         publish(broker, b"removed")
         wait_for(broker, downlink, b"removed")
-        wait_until(router, lambda: removed in router.supervisor.plan.missing)
+        router.wait_until(lambda: removed in router.supervisor.plan.missing)
 
         broker.create_nodes("n2")
         broker.publish("new", b"first", [RouteHit("new", "n2")])

@@ -5,7 +5,6 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
-from dataclasses import dataclass
 from pathlib import Path
 
 import redis
@@ -18,36 +17,16 @@ from sinks.persisted.store import StoreSettings, read_positions
 from sinks.supervision import Supervisor
 from sluicemq.stores import Store
 from tests.sinks.log import Log
-
-TIMEOUT = 120.0
-"""A busy machine may need this long to start a query."""
-
-
-@dataclass
-class Sink:
-    """A handle to the running sink."""
-
-    supervisor: Supervisor
-    thread: threading.Thread
-    started: threading.Event
-    errors: list[BaseException]
-
-    def wait(self) -> None:
-        """Wait for the sink to exit, and re-raise its error."""
-        self.thread.join(TIMEOUT)
-        assert not self.thread.is_alive()
-        if self.errors:
-            raise self.errors[0]
+from tests.supervisor_thread import TIMEOUT, Running, supervising
 
 
 @contextmanager
 def running_sink(
     spark: SparkSession, log: Log, store: StoreSettings, trigger: str = "microbatch", interval_ms: int = 100
-) -> Iterator[Sink]:
+) -> Iterator[Running]:
     """Run a sink until the block ends."""
     settings = Settings(log.bootstrap, store, trigger, interval_ms, log.topics)
     started = threading.Event()
-    errors: list[BaseException] = []
     supervisor = Supervisor(
         start=lambda writer, checkpoint: start_query(spark, settings, writer, checkpoint),
         started=started.set,
@@ -56,21 +35,8 @@ def running_sink(
         open=lambda: PersistedDestination(store, log.bootstrap, log.topics),
         check_seconds=0.5,
     )
-
-    def run() -> None:
-        try:
-            supervisor.run()
-        except BaseException as error:
-            errors.append(error)
-
-    thread = threading.Thread(target=run, daemon=True)
-    thread.start()
-    try:
-        yield Sink(supervisor, thread, started, errors)
-    finally:
-        supervisor.stop()
-        thread.join(TIMEOUT)
-    assert not thread.is_alive()
+    with supervising(supervisor, started) as sink:
+        yield sink
     close_cached_store(store)
 
 

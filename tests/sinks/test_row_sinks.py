@@ -1,7 +1,6 @@
 """The message and statistics sinks on a real Kafka: exactly-once across crashes."""
 
 import signal
-import time
 from collections import Counter
 from collections.abc import Callable
 from contextlib import closing
@@ -28,8 +27,7 @@ from tests.job_process import kill_jvm
 from tests.new_topics import await_leaders
 from tests.sinks.process import sink_process, wait_until_started
 from tests.sinks.publishes import Publishes
-
-TIMEOUT = 150.0
+from tests.sluicemq.stores.servers import eventually
 
 
 def append_all(spark: SparkSession, sink: RowSink) -> Supervisor:
@@ -56,13 +54,6 @@ def check_all_once(store: MessageStore, publishes: Publishes) -> None:
         of_topic = store.find(MessageRange(topic, limit=100_000))
         assert [each.offset for each in of_topic] == list(range(1, len(of_topic) + 1))
         assert of_topic == sorted(of_topic, key=lambda each: each.kafka)
-
-
-def wait_for(holds: Callable[[], bool]) -> None:
-    until = time.monotonic() + TIMEOUT
-    while not holds():
-        assert time.monotonic() < until
-        time.sleep(0.05)  # no change notification, so poll
 
 
 @pytest.mark.integration
@@ -127,7 +118,7 @@ def test_a_kill_neither_loses_nor_duplicates_messages(publishes: Publishes, tmp_
         ) as process:
             wait_until_started(process)
             publishes.publish(500)
-            wait_for(lambda: bool(stored(store)))
+            eventually(lambda: bool(stored(store)))
             for _ in range(20):
                 publishes.publish(100)
             kill_jvm(process)  # batches follow one another without a pause, so it dies within one
@@ -136,7 +127,7 @@ def test_a_kill_neither_loses_nor_duplicates_messages(publishes: Publishes, tmp_
             "sinks.messages.job", arguments, tmp_path, {messages_job.URL_VARIABLE: url}
         ) as process:
             wait_until_started(process)
-            wait_for(lambda: len(stored(store)) >= len(publishes.written))
+            eventually(lambda: len(stored(store)) >= len(publishes.written))
             process.send_signal(signal.SIGTERM)
             assert process.wait(60) == 0
         check_all_once(store, publishes)
@@ -172,13 +163,13 @@ def test_a_kill_neither_loses_nor_duplicates_statistics(
         with sink_process("sinks.historical.job", arguments, tmp_path, environment) as process:
             wait_until_started(process)
             write(1, 20)
-            wait_for(lambda: bool(values(store)))
+            eventually(lambda: bool(values(store)))
             write(21, 200)
             kill_jvm(process)
         write(221, 20)
         with sink_process("sinks.historical.job", arguments, tmp_path, environment) as process:
             wait_until_started(process)
-            wait_for(lambda: len(values(store)) >= 480)
+            eventually(lambda: len(values(store)) >= 480)
         assert values(store) == Counter((node, at_ms) for node in ("gw1", "gw2") for at_ms in range(1, 241))
         [last] = store.points("durable", 0, 1_000, 1_000, "gw1")
         assert last.value == 480

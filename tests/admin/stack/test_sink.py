@@ -1,7 +1,5 @@
 """The stack restarts the store and the sinks without losing data."""
 
-import time
-from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
 
@@ -22,15 +20,9 @@ from sluicemq.stores.messages import MessageRange, MessageStore
 from sluicemq.stores.schemas import SESSIONS
 from tests.admin.upgrade.old_databases import old_database
 from tests.sinks.log import Log
+from tests.sluicemq.stores.servers import eventually
 
 pytestmark = pytest.mark.integration
-
-
-def wait_for(holds: Callable[[], bool]) -> None:
-    until = time.monotonic() + 150
-    while not holds():
-        assert time.monotonic() < until
-        time.sleep(0.1)  # Stores and folders have no change notifications.
 
 
 def archived(place: Path) -> list[bytes]:
@@ -80,13 +72,13 @@ def test_store_and_sinks_restart_after_a_kill(tmp_path: Path) -> None:
         log.acked("c", offsets.pop(1))
         with closing(open_store(stack.store)) as store:
             partition = log.partition_of("c")
-            wait_for(lambda: [each.offset for each in store.backlog(partition, "c").messages] == offsets)
-        wait_for(lambda: archived(archive) == sorted(payloads))
+            eventually(lambda: [each.offset for each in store.backlog(partition, "c").messages] == offsets)
+        eventually(lambda: archived(archive) == sorted(payloads))
         with closing(MessageStore(messages)) as message_store:
-            wait_for(lambda: kept(message_store) == sorted(payloads))
+            eventually(lambda: kept(message_store) == sorted(payloads))
         assert stack.statistics == f"sqlite:///{tmp_path / 'statistics.db'}"
         with closing(StatisticsStore(stack.statistics)) as statistics:
-            wait_for(lambda: statistics.nodes() == ["gw1"])
+            eventually(lambda: statistics.nodes() == ["gw1"])
 
 
 @pytest.mark.long_repeats

@@ -1,7 +1,9 @@
 """Rollovers under traffic on a real Kafka."""
 
 import threading
+from collections.abc import Iterable
 from contextlib import ExitStack
+from itertools import islice
 from pathlib import Path
 
 import pytest
@@ -13,56 +15,13 @@ from sluicemq.contracts.partitioner import partition_of
 from sluicemq.contracts.publish_record import decode_routes
 from sluicemq.contracts.route_table import APP, APPSHARE
 from sluicemq.contracts.routed_record import decode_route
-from tests.routing.broker import Broker
+from tests.routing.broker import Broker, Taken, deduplicated, messages
 from tests.routing.running import running_router
 
 
-def application_numbers(broker: Broker, client: str, count: int) -> list[int]:
-    """The numbers in an application's topic, after deduplication."""
-    found: list[int] = []
-    highest: dict[int, int] = {}
-    for record in broker.records(broker.topics.application(client), seconds=60):
-        route = decode_route(record.headers)
-        if probe_record.is_answer(record.headers) or route.offset <= highest.get(route.partition, -1):
-            continue
-        highest[route.partition] = route.offset
-        found.append(int(record.value or b""))
-        if len(found) == count:
-            break
-    return found
-
-
-def persisted_numbers(broker: Broker, client: str, count: int) -> list[int]:
-    """A client's numbers in the persisted log, deduplicated by source offset."""
-    found: list[int] = []
-    highest: dict[int, int] = {}
-    for record in broker.records(broker.topics.persisted, partition_of(client.encode(), 4), seconds=60):
-        route = decode_route(record.headers)
-        if route.offset <= highest.get(route.partition, -1):
-            continue
-        highest[route.partition] = route.offset
-        if record.key == client.encode():
-            found.append(int(record.value or b""))
-        if len(found) == count:
-            break
-    return found
-
-
-def shared_numbers(broker: Broker, count: int) -> list[int]:
-    """The numbers in a shared-subscription topic, where each source partition maps to one partition."""
-    found: list[int] = []
-    highest: dict[int, int] = {}
-    places = {partition_of(b"%d" % source, 4) for source in range(2)}
-    for record in broker.records(broker.topics.application_share("r/#"), *places, seconds=60):
-        route = decode_route(record.headers)
-        if route.offset <= highest.get(route.partition, -1):
-            continue
-        highest[route.partition] = route.offset
-        if not probe_record.is_answer(record.headers):
-            found.append(int(record.value or b""))
-        if len(found) == count:
-            break
-    return found
+def first_numbers(records: Iterable[Taken], count: int) -> list[int]:
+    """The numbers in the first records, sorted."""
+    return sorted(int(record.value or b"") for record in islice(records, count))
 
 
 def first_introductions(broker: Broker) -> list[int]:
@@ -140,9 +99,15 @@ def test_rollovers_lose_nothing_and_keep_the_order(
             assert of_topic == sorted(of_topic)
         assert "2:1:" in {shape.text for shape in router.supervisor.plan.shapes}
         assert not router.errors
-        assert sorted(persisted_numbers(broker, "d1", sent)) == list(range(sent))
-        assert sorted(application_numbers(broker, "a1", sent)) == list(range(sent))
-        assert sorted(shared_numbers(broker, sent)) == list(range(sent))
+        persisted = deduplicated(broker.records(broker.topics.persisted, partition_of(b"d1", 4)))
+        of_device = (record for record in persisted if record.key == b"d1")
+        assert first_numbers(of_device, sent) == list(range(sent))
+        of_application = broker.records(broker.topics.application("a1"))
+        assert first_numbers(deduplicated(messages(of_application)), sent) == list(range(sent))
+        # In a shared-subscription topic, each source partition maps to one partition.
+        places = {partition_of(b"%d" % source, 4) for source in range(2)}
+        of_share = broker.records(broker.topics.application_share("r/#"), *places)
+        assert first_numbers(messages(deduplicated(of_share)), sent) == list(range(sent))
         # Fifteen application topics and a shared one: a few at a time through one partition, then through the other.
         assert first_introductions(broker) == [10, 6, 16]
     assert repeated < sent  # The overlap duplicates only some messages.

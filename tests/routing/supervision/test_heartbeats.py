@@ -10,11 +10,7 @@ from routing.supervision import heartbeats
 from routing.supervision.election import Election
 from routing.supervision.heartbeats import Heartbeats
 from sluicemq.kafka_io.clients import new_consumer
-
-
-def wait_until(holds):
-    while not holds():
-        time.sleep(0.02)
+from tests.sluicemq.stores.servers import eventually
 
 
 @pytest.mark.integration
@@ -28,14 +24,14 @@ def test_heartbeats_keep_arriving_on_the_same_clients(broker, topics, monkeypatc
         KafkaRelay(broker.bootstrap) as relay,
         Heartbeats(relay.bootstrap, topics.router, active, lambda: True).running(),
     ):
-        wait_until(lambda: active.is_won)
+        eventually(lambda: active.is_won)
         with Heartbeats(relay.bootstrap, topics.router, standby, lambda: True).running():
-            wait_until(lambda: standby.is_lost)
+            eventually(lambda: standby.is_lost)
             relay.round_trip, until = 2.1, time.monotonic() + 8.0
 
             def has_ticked_since():
                 assert (active.is_won, standby.is_won, consumers.call_count) == (True, False, 2)
                 return min(active.ticked_at, standby.ticked_at or 0.0) > until
 
-            wait_until(has_ticked_since)
+            eventually(has_ticked_since)
             relay.round_trip = 0.0

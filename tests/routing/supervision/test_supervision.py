@@ -90,9 +90,7 @@ def test_a_quarantine_ends_when_the_topic_exists(spark: SparkSession, broker: Br
     [persisted] = [topic for topic in broker.topics.shared() if topic.name == broker.topics.persisted]
     missing = {broker.topics.downlink("ghost"), broker.topics.persisted}
     with running_router(spark, broker, tmp_path, rollover="seamless") as router:
-        while router.supervisor.plan.quarantine != missing:
-            assert not router.errors
-            router.thread.join(0.1)
+        router.wait_until(lambda: router.supervisor.plan.quarantine == missing)
     # Another process does not run into it again.
     with running_router(spark, broker, tmp_path, rollover="seamless") as router:
         assert router.started.wait(120)
@@ -100,9 +98,7 @@ def test_a_quarantine_ends_when_the_topic_exists(spark: SparkSession, broker: Br
         assert router.supervisor.stats.restarts == 0
         broker.create_nodes("ghost")
         broker.create(persisted)
-        while router.supervisor.plan.quarantine:
-            assert not router.errors
-            router.thread.join(0.1)
+        router.wait_until(lambda: not router.supervisor.plan.quarantine)
         broker.publish("a", b"2", [RouteHit("a", "ghost"), RouteHit("a", "device", "device")])
         broker.flush()
         assert broker.take("ghost", 1)[-1].value is not None
@@ -176,9 +172,7 @@ def test_an_application_whose_topic_is_removed_and_comes_back(
         broker.create(app)
         broker.publish("a", b"4")
         broker.flush()
-        while router.supervisor.plan.missing:
-            assert not router.errors
-            router.thread.join(0.1)
+        router.wait_until(lambda: not router.supervisor.plan.missing)
         own = (record.value for record in broker.records(app.name, seconds=150))
         while next(own) != b"4":
             pass
