@@ -1,13 +1,12 @@
 """`sluicemq messages` on a message store."""
 
-import sys
 from contextlib import closing
 from pathlib import Path
 
 import pytest
 
-from admin.cli.main import main
 from sluicemq.stores.messages import ArrivedMessage, MessageStore
+from tests.admin.cli.identity_command import Command
 
 
 @pytest.fixture
@@ -22,41 +21,20 @@ def url(tmp_path: Path) -> str:
     return url
 
 
-def run(monkeypatch: pytest.MonkeyPatch, *words: str) -> int:
-    monkeypatch.setattr(sys, "argv", ["sluicemq", "messages", *words])
-    with pytest.raises(SystemExit) as ended:
-        main()
-    return int(ended.value.code or 0)
-
-
-def test_table(url: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+def test_table(url: str, sluicemq: Command, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SLUICEMQ_MESSAGE_STORE", url)
-    assert run(monkeypatch, "room/#", "--from", "2023-11-14T00:00") == 0
-    shown = capsys.readouterr().out
+    shown = sluicemq.works("messages room/# --from 2023-11-14T00:00").out
     for text in ("room/0", "2023-11-14 22:13:20Z", "21.5", "[bold]22", "ff 00", "(100 bytes)", r"\x1b[31m"):
         assert text in shown
     assert "\x1b" not in shown
 
 
-def test_range(url: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
-    words = (
-        "room/0",
-        "--database",
-        url,
-        "--from-offset",
-        "2",
-        "--to-offset",
-        "4",
-        "--newest",
-        "--limit",
-        "1",
-    )
-    assert run(monkeypatch, *words) == 0
-    shown = capsys.readouterr().out
+def test_range(url: str, sluicemq: Command) -> None:
+    command = f"messages room/0 --database {url}"
+    shown = sluicemq.works(f"{command} --from-offset 2 --to-offset 4 --newest --limit 1").out
     assert r"\x1b[31m" in shown
     assert "21.5" not in shown
-    assert run(monkeypatch, "room/0", "--database", url, "--to", "2000d") == 0
-    assert "21.5" not in capsys.readouterr().out
+    assert "21.5" not in sluicemq.works(f"{command} --to 2000d").out
 
 
 @pytest.mark.parametrize(
@@ -68,12 +46,7 @@ def test_range(url: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.Capture
     ],
 )
 def test_invalid_input_is_rejected(
-    url: str,
-    words: list[str],
-    sentence: str,
-    monkeypatch: pytest.MonkeyPatch,
-    capsys: pytest.CaptureFixture[str],
+    url: str, words: list[str], sentence: str, sluicemq: Command, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("SLUICEMQ_MESSAGE_STORE", url)
-    assert run(monkeypatch, *words) == 2
-    assert sentence in " ".join(capsys.readouterr().err.split())
+    assert sentence in sluicemq.fails("messages", *words, status=2)

@@ -1,12 +1,11 @@
 """`sluicemq share` on a real Kafka, and its errors in one sentence."""
 
-import sys
 from collections.abc import Callable
 
 import pytest
 from typer.testing import CliRunner
 
-from admin.cli.main import app, main
+from admin.cli.main import app
 from admin.kafka_topics import topic_administration
 from admin.share_entities import compare
 from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
@@ -27,13 +26,8 @@ run = CliRunner().invoke
         (["a", "--properties", "x"], "topic property"),
     ],
 )
-def test_invalid_arguments_are_rejected(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], arguments: list[str], error: str
-) -> None:
-    monkeypatch.setattr(sys, "argv", ["sluicemq", "share", "create", "--kafka", "127.0.0.1:1", *arguments])
-    with pytest.raises(SystemExit):
-        main()
-    shown = capsys.readouterr().err
+def test_invalid_arguments_are_rejected(sluicemq: Command, arguments: list[str], error: str) -> None:
+    shown = sluicemq.without_database()("share create --kafka 127.0.0.1:1", *arguments).err
     assert error in shown
     assert shown.count("\n") == 1
 

@@ -11,6 +11,7 @@ from routing.errors import HooksError
 from routing.hooks.configuration import read_configuration
 from routing.hooks.hooks import Hooks
 from sluicemq.contracts.kafka_topics import KafkaTopics
+from tests.routing.hooks.test_hooks import rule, sql
 
 pytestmark = pytest.mark.integration
 
@@ -42,14 +43,6 @@ def importable(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "hooks_of_a_test", sys.modules[__name__])
 
 
-def _sql(text: str) -> str:
-    return f'[[transformations]]\nsql = """{text}"""\n'
-
-
-def _rule(text: str) -> str:
-    return f'[[rules]]\nname = "r"\nnumber = 1\nsql = """{text}"""\n'
-
-
 def _function(name: str) -> str:
     return f'[[transformations]]\nfunction = "{name}"\n'
 
@@ -77,30 +70,30 @@ def test_an_invalid_configuration_is_rejected(tmp_path: Path, text: str, said: s
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        (_sql("SELECT topic\nFROM messages\nWHERE payload ="), "line 3: .*PARSE_SYNTAX_ERROR"),
-        (_sql("SELECT\nno_such FROM messages"), "line 2: .*no_such"),
-        (_sql("SELECT length(topic) AS topic FROM messages"), "topic is of type int; make it string"),
-        (_sql("SELECT *, 'x' AS topic FROM messages"), r"EXCEPT \(topic\)"),
-        (_sql("SELECT 2 AS qos FROM messages"), "qos cannot be changed"),
-        (_sql("SELECT topic FROM messages ORDER BY topic"), "write one SELECT"),
-        (_sql("SELECT topic, count(*) FROM messages GROUP BY topic"), "write one SELECT"),
-        (_sql("SELECT explode(array(1, 2)) AS one FROM messages"), "several rows"),
-        (_sql("SELECT uuid() AS topic FROM messages"), "is nondeterministic"),
-        (_sql("SELECT topic FROM messages WHERE received_at < now()"), "use received_at"),
-        (_sql("SELECT topic FROM messages WHERE raise_error('x') IS NULL"), "raises an error"),
-        (_sql("SELECT topic FROM messages WHERE topic IN (SELECT topic FROM messages)"), "subquery"),
+        (sql("SELECT topic\nFROM messages\nWHERE payload ="), "line 3: .*PARSE_SYNTAX_ERROR"),
+        (sql("SELECT\nno_such FROM messages"), "line 2: .*no_such"),
+        (sql("SELECT length(topic) AS topic FROM messages"), "topic is of type int; make it string"),
+        (sql("SELECT *, 'x' AS topic FROM messages"), r"EXCEPT \(topic\)"),
+        (sql("SELECT 2 AS qos FROM messages"), "qos cannot be changed"),
+        (sql("SELECT topic FROM messages ORDER BY topic"), "write one SELECT"),
+        (sql("SELECT topic, count(*) FROM messages GROUP BY topic"), "write one SELECT"),
+        (sql("SELECT explode(array(1, 2)) AS one FROM messages"), "several rows"),
+        (sql("SELECT uuid() AS topic FROM messages"), "is nondeterministic"),
+        (sql("SELECT topic FROM messages WHERE received_at < now()"), "use received_at"),
+        (sql("SELECT topic FROM messages WHERE raise_error('x') IS NULL"), "raises an error"),
+        (sql("SELECT topic FROM messages WHERE topic IN (SELECT topic FROM messages)"), "subquery"),
         (_function("hooks_of_a_test:in_python"), "runs Python"),
         (_function("hooks_of_a_test:mapped"), "runs Python"),
         (_function("hooks_of_a_test:joined_with_themselves"), "not LEFT JOIN"),
         (_function("hooks_of_a_test:without_record"), "_record is missing"),
         (_function("hooks_of_a_test:nothing"), "return a DataFrame"),
         (_function("hooks_of_a_test:none"), "cannot be imported"),
-        (_rule("SELECT payload FROM messages"), "needs a topic"),
-        (_rule("SELECT topic, qos FROM messages"), "and nothing else"),
-        (_rule("SELECT topic FROM others"), "reads messages and nothing else"),
-        (_rule("SELECT topic FROM messages LIMIT 1"), "write SELECT"),
-        (_rule("SELECT max(topic) AS topic FROM messages"), "at most one row per message"),
-        (_rule("SELECT topic FROM messages").rstrip() + '\nkafka_topic = "p.msg.all"\n', "broker's own"),  # noqa: S608
+        (rule("SELECT payload FROM messages"), "needs a topic"),
+        (rule("SELECT topic, qos FROM messages"), "and nothing else"),
+        (rule("SELECT topic FROM others"), "reads messages and nothing else"),
+        (rule("SELECT topic FROM messages LIMIT 1"), "write SELECT"),
+        (rule("SELECT max(topic) AS topic FROM messages"), "at most one row per message"),
+        (rule("SELECT topic FROM messages", more='kafka_topic = "p.msg.all"'), "broker's own"),
     ],
 )
 def test_an_invalid_hook_is_rejected(spark: SparkSession, tmp_path: Path, text: str, said: str) -> None:
