@@ -2,23 +2,15 @@
 
 import logging
 from dataclasses import dataclass
-from typing import Protocol
 
 from sluicemq.contracts.state_record import Authentication
 from sluicemq.identity.chain import Chain
 from sluicemq.identity.errors import InvalidError
 from sluicemq.identity.provider_choices import ProviderChoices
 from sluicemq.identity.settings import AuthenticationSettings, CredentialsLookup, load_settings
+from sluicemq.identity.stored_providers import StoredProviders
 
 log = logging.getLogger(__name__)
-
-
-class Choices(Protocol):
-    """Implemented by `sluicemq.identity.stored_providers.StoredProviders`."""
-
-    def choices(self) -> ProviderChoices:
-        """The stored provider settings."""
-        ...
 
 
 @dataclass(frozen=True)
@@ -34,7 +26,7 @@ class Rebuilt:
 class Chains:
     """Builds chains from the environment and the stored settings."""
 
-    def __init__(self, stored: Choices, lookup: CredentialsLookup) -> None:
+    def __init__(self, stored: StoredProviders, lookup: CredentialsLookup) -> None:
         """The database is not read until `first`."""
         self._stored = stored
         self._lookup = lookup

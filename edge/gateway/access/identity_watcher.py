@@ -9,7 +9,6 @@ import logging
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Protocol
 
 from edge.gateway.access.admitted import Admitted
 from edge.gateway.access.authenticator import Authenticator
@@ -18,11 +17,13 @@ from edge.gateway.access.identities import Identity
 from edge.gateway.connections.connection import Connection
 from edge.gateway.threads import to_daemon_thread
 from edge.mqtt.reason_codes import ReasonCode
-from sluicemq.identity.block_list import Block, BlockList
+from sluicemq.identity.block_list import BlockList
+from sluicemq.identity.blocked import BlockedClients
 from sluicemq.identity.credentials import Credentials
-from sluicemq.identity.database import Group
+from sluicemq.identity.database import Database, Group
 from sluicemq.identity.errors import IdentityError
 from sluicemq.identity.mount_points import MountPoints
+from sluicemq.identity.stored_credentials import StoredCredentials
 
 log = logging.getLogger(__name__)
 
@@ -30,41 +31,13 @@ PERIOD = 1.0
 """Seconds between polls."""
 
 
-class Revisions(Protocol):
-    """Implemented by `sluicemq.identity.database.Database`."""
-
-    def revisions(self) -> dict[Group, int]:
-        """The revision of each group."""
-        ...
-
-
-class CredentialsById(Protocol):
-    """Implemented by `sluicemq.identity.stored_credentials.StoredCredentials`."""
-
-    def by_ids(self, ids: Iterable[int]) -> dict[int, Credentials]:
-        """The credentials with these ids that still exist."""
-        ...
-
-    def mount_points(self) -> list[str]:
-        """Those that any credentials have."""
-        ...
-
-
-class Blocks(Protocol):
-    """Implemented by `sluicemq.identity.blocked.BlockedClients`."""
-
-    def list(self) -> list[Block]:
-        """All blocks."""
-        ...
-
-
 @dataclass(frozen=True)
 class Sources:
     """The database."""
 
-    revisions: Revisions
-    credentials: CredentialsById
-    blocks: Blocks
+    revisions: Database
+    credentials: StoredCredentials
+    blocks: BlockedClients
     chains: Chains | None = None
     """None if the providers are fixed."""
 

@@ -37,9 +37,9 @@ class PendingRecords:
         else:
             settled()
 
-    def done(self, client_id: str, count: int = 1) -> None:
-        """Settle records that `add` has counted."""
-        self._count[client_id] -= count
+    def done(self, client_id: str) -> None:
+        """Settle a record that `add` has counted."""
+        self._count[client_id] -= 1
         if not self._count[client_id]:
             del self._count[client_id]
             for settled in self._waiting.pop(client_id, ()):

@@ -18,22 +18,16 @@ _SETTINGS = {
 class Readers:
     """Assigns each topic to the least loaded reader."""
 
-    def __init__(
-        self, kafka: KafkaConnection, topics_per_reader: int = TOPICS_PER_READER, *, is_remote: bool = False
-    ) -> None:
+    def __init__(self, kafka: KafkaConnection, *, is_remote: bool) -> None:
         self._kafka = kafka
-        self._topics_per_reader = topics_per_reader
         self._quiet = consumer_settings(kafka) | _SETTINGS if is_remote else None
         self._readers: list[Reader] = []
         self._by_topic: dict[str, Reader] = {}
 
-    def __len__(self) -> int:
-        return len(self._readers)
-
     def begin(self, topic: str, offset: int, taker: RecordHandler) -> None:
         """Read a topic from an offset. A topic has one taker at a time."""
         reader = min(self._readers, key=len, default=None)
-        if reader is None or len(reader) >= self._topics_per_reader:
+        if reader is None or len(reader) >= TOPICS_PER_READER:
             number = len(self._readers) + 1
             wait = {"fetch.wait.max.ms": min(number * _FETCH_WAIT_MS, _LONGEST_FETCH_WAIT_MS)}
             reader = Reader(
