@@ -77,6 +77,7 @@ class FakeSocket(asyncio.Transport):
         super().__init__()
         self.sent: list[bytes] = []
         self._is_closing = False
+        self.reading = True
 
     def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
         pass
@@ -91,6 +92,15 @@ class FakeSocket(asyncio.Transport):
         self._is_closing = True
 
     abort = close
+
+    def is_reading(self) -> bool:
+        return self.reading
+
+    def pause_reading(self) -> None:
+        self.reading = False
+
+    def resume_reading(self) -> None:
+        self.reading = True
 
     def can_write_eof(self) -> bool:
         return False
@@ -129,6 +139,10 @@ class Guarded(Harness):
         assert await self.code(connection) == 0
         assert self.state(connection) is State.CONNECTED
         return connection
+
+    async def look(self) -> None:
+        """Poll the identity database once, as a gateway does every second."""
+        await self.access._watching.look()
 
     async def packet(self, connection: Connection) -> Packet:
         """The one packet that a connection is sent next, on its socket."""

@@ -41,12 +41,6 @@ async def opened(url: str) -> tuple[Guarded, Database]:
     return harness, database
 
 
-async def look(harness: Guarded) -> None:
-    """Poll once, as a gateway does every second."""
-    assert harness.access._watching is not None
-    await harness.access._watching.look()
-
-
 @pytest.mark.integration
 async def test_a_provider_is_switched_on_and_off(url: str) -> None:
     harness, database = await opened(url)
@@ -54,7 +48,7 @@ async def test_a_provider_is_switched_on_and_off(url: str) -> None:
     early = await harness.accept("early")
     assert harness.access.in_force == Authentication((), "none")
     await asyncio.to_thread(stored.put_order, ["basic"])
-    await look(harness)
+    await harness.look()
     assert harness.access.in_force == Authentication(("basic",), "database")
     assert await harness.code(harness.connect("stranger")) == NOT_AUTHORIZED
     assert (
@@ -64,7 +58,7 @@ async def test_a_provider_is_switched_on_and_off(url: str) -> None:
     await harness.accept("ann", user_name="ann", password=b"right")
     assert harness.state(early) is State.CONNECTED
     await asyncio.to_thread(stored.put_order, [])
-    await look(harness)
+    await harness.look()
     await harness.accept("stranger")
     await harness.access.close()
     database.close()
@@ -76,18 +70,18 @@ async def test_an_unusable_chain_leaves_the_previous_one_active(
     harness, database = await opened(url)
     stored = StoredProviders(database)
     await asyncio.to_thread(stored.put_order, ["basic"])
-    await look(harness)
+    await harness.look()
     # This gateway's local configuration names a missing file.
     monkeypatch.setenv("SLUICEMQ_AUTH_JWT_SECRET_FILE", "/nowhere/secret")
     await asyncio.to_thread(stored.put_settings, "jwt", {"jwks_url": "https://keys.example/jwks"})
     await asyncio.to_thread(stored.put_order, ["jwt"])
-    await look(harness)
+    await harness.look()
     in_force = harness.access.in_force
     assert (in_force.providers, in_force.source) == (("basic",), "database")
     assert "one of secret" in (in_force.error or "")
     assert await harness.code(harness.connect("stranger")) == NOT_AUTHORIZED
     await asyncio.to_thread(stored.put_order, ["basic"])
-    await look(harness)
+    await harness.look()
     assert harness.access.in_force == Authentication(("basic",), "database")
     await harness.access.close()
     database.close()

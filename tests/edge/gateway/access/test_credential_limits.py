@@ -17,7 +17,6 @@ from sluicemq.identity.limits import Limits
 from sluicemq.identity.providers.basic import BasicInThreads
 from sluicemq.identity.stored_credentials import StoredCredentials
 from tests.edge.gateway.access.harness import V3_1_1, Guarded, allowing
-from tests.edge.gateway.access.test_identity_watcher import look
 
 
 class Gateway(Guarded):
@@ -31,7 +30,7 @@ class Gateway(Guarded):
 
     async def limit(self, **limits):
         self.stored.change_limits("ann", lambda _: Limits(**limits))
-        await look(self)
+        await self.look()
 
 
 @pytest.fixture
@@ -44,7 +43,7 @@ async def gateway(identity_url):
 async def test_disabling_ends_connections_until_enabled(gateway):
     ann, bob = await gateway.accept("a", user_name="ann"), await gateway.accept("b", user_name="bob")
     gateway.stored.set_enabled("ann", False)
-    await look(gateway)
+    await gateway.look()
     assert await gateway.farewell(ann) == ReasonCode.NOT_AUTHORIZED
     assert await gateway.code(gateway.connect("b", user_name="ann")) == ReasonCode.BAD_USER_NAME_OR_PASSWORD
     assert gateway.state(bob) is State.CONNECTED

@@ -28,7 +28,9 @@ async def test_a_message_that_waits_for_the_window_passes_the_new_rules():
     here = fanout.Setting(client)
     here.subscribe("c", "#", Subscription(1))
     topics = ["ann/1", "ann/2", "bob/1"]
-    here.fanout.take([fanout.Record(fanout.Sent((0, at), topic, 1), "#") for at, topic in enumerate(topics)])
+    here.fanout.take(
+        [fanout.record_of(fanout.Sent((0, at), topic, 1), "#") for at, topic in enumerate(topics)]
+    )
     [first] = client.publishes()
     admit(client, ONLY_BOB)
     client.core.receive_data(write_packet(PubAck(first.packet_id), client.core.version), 0.0)

@@ -6,8 +6,6 @@ from dataclasses import replace
 
 import pytest
 
-from edge.gateway.access.access import Access
-from edge.gateway.connections.connection import Connection
 from edge.mqtt.packets import Will
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
@@ -19,7 +17,6 @@ from sluicemq.identity.blocked import BlockedClients
 from sluicemq.identity.credentials import BasicCredentials
 from sluicemq.identity.database import Database, open_database
 from sluicemq.identity.errors import DatabaseUnavailableError
-from sluicemq.identity.rules import Permissions
 from sluicemq.identity.stored_credentials import StoredCredentials
 from sluicemq.identity.unauthorized import UnauthorizedClients
 from tests.edge.gateway.access.harness import V3_1_1, V5, Guarded, Quick, until
@@ -48,50 +45,33 @@ class Watched(Guarded):
 
         super().__init__(Quick(answer), database=database)
         self.blocks = BlockedClients(database)
-        self.unauthorized = UnauthorizedClients(database)
-
-    async def started(self) -> Access:
-        """Start without the polling timer; the test polls."""
-        await self.access.start()
-        return self.access
-
-
-async def look(harness: Watched) -> None:
-    """Poll for changes once."""
-    watching = harness.access._watching
-    assert watching is not None
-    await watching.look()
-
-
-def _permissions(connection: Connection) -> Permissions | None:
-    return connection.permissions  # reread: it may have changed
 
 
 async def test_changed_rules_apply_to_open_connections(database: Database) -> None:
     harness = Watched(database)
-    await harness.started()
+    await harness.access.start()
     connection = await harness.accept(will=Will("up/gone", b""))
     assert connection.permissions is not None
     assert connection.permissions.publish("up/1") is not None
     harness.stored.change_rules({"all": lambda rules: replace(rules, publish=("else/.*",))})
-    await look(harness)
+    await harness.look()
     assert connection.permissions.publish("up/1") is None
     assert connection.permissions.publish("else/1") is not None
     assert connection.will is None
     assert harness.dropped == [connection]
     harness.stored.change_rules({"all": lambda _: Rules()})
-    await look(harness)
-    assert _permissions(connection) is None
+    await harness.look()
+    assert connection.permissions is None
     assert harness.dropped == [connection] * 2  # only a rule can allow client events
     await harness.access.close()
 
 
 async def test_removing_credentials_disconnects_their_client(database: Database) -> None:
     harness = Watched(database)
-    await harness.started()
+    await harness.access.start()
     connection = await harness.accept()
     harness.stored.remove("all")
-    await look(harness)
+    await harness.look()
     assert await harness.farewell(connection) == ReasonCode.NOT_AUTHORIZED
     await harness.access.close()
 
@@ -106,17 +86,17 @@ async def test_blocked_clients_are_disconnected_and_rejected(
     database: Database, block: Block, version: ProtocolVersion, code: int
 ) -> None:
     harness = Watched(database)
-    await harness.started()
+    await harness.access.start()
     good = await harness.accept("good")
     bad = await harness.accept("bad", user_name="eve")
     harness.blocks.put([block])
-    await look(harness)
+    await harness.look()
     assert await harness.farewell(bad) == ReasonCode.ADMINISTRATIVE_ACTION
     assert harness.state(good) is State.CONNECTED
     again = harness.connect("bad", version, user_name="eve")
     assert await harness.code(again) == code
     harness.blocks.remove(block)
-    await look(harness)
+    await harness.look()
     await harness.accept("bad", user_name="eve")
     await harness.access.close()
 
@@ -126,10 +106,10 @@ async def test_cached_rules_and_blocks_apply_during_a_database_outage(
 ) -> None:
     """Connections, rules and blocks stay in effect; changes are applied after the outage."""
     harness = Watched(database)
-    await harness.started()
+    await harness.access.start()
     good = await harness.accept("good")
     harness.blocks.put([Block(Subject.CLIENT_ID, "bad")])
-    await look(harness)
+    await harness.look()
     harness.stored.change_rules({"all": lambda rules: replace(rules, publish=("else/.*",))})
 
     def away(_: Database) -> None:
@@ -137,19 +117,19 @@ async def test_cached_rules_and_blocks_apply_during_a_database_outage(
 
     with monkeypatch.context() as inside:
         inside.setattr(Database, "read_connection", away)
-        await look(harness)
+        await harness.look()
         assert harness.state(good) is State.CONNECTED
         assert good.permissions is not None
         assert good.permissions.publish("up/1") is not None
         assert await harness.code(harness.connect("bad", V5)) == 0x8A
-    await look(harness)
-    assert _permissions(good).publish("up/1") is None  # type: ignore[union-attr]
+    await harness.look()
+    assert good.permissions.publish("up/1") is None
     await harness.access.close()
 
 
 async def test_rules_changed_during_authentication_apply(database: Database) -> None:
     harness = Watched(database)
-    await harness.started()
+    await harness.access.start()
     has_read, waits = asyncio.Event(), asyncio.Event()
     stale = harness.stored.get("all")
 
@@ -165,13 +145,13 @@ async def test_rules_changed_during_authentication_apply(database: Database) -> 
     connection = harness.connect()
     await has_read.wait()
     harness.stored.change_rules({"all": lambda rules: replace(rules, publish=())})
-    await look(harness)
+    await harness.look()
     waits.set()
     await until(lambda: harness.words() == ["ConnectRequested"])
     harness.grant()
     assert connection.permissions is not None
     assert connection.permissions.publish("up/1") is not None  # as it was read
-    await look(harness)
+    await harness.look()
     assert connection.permissions.publish("up/1") is None
     await harness.access.close()
 
@@ -179,7 +159,7 @@ async def test_rules_changed_during_authentication_apply(database: Database) -> 
 async def test_rejected_clients_are_recorded(database: Database) -> None:
     harness = Watched(database)
     harness.blocks.put([Block(Subject.CLIENT_ID, "bad")])
-    await harness.started()
+    await harness.access.start()
     for _ in range(3):
         harness.connect("bad", user_name="eve", password=b"secret")
     await harness.access.close()

@@ -46,10 +46,6 @@ async def gateway(identity_url, monkeypatch):
     await gateway.access.close()
 
 
-async def look(gateway):
-    await gateway.access._watching.look()
-
-
 async def failed_logins(gateway, database):
     await gateway.access._rejected._write()
     return {row.client_id: row for row in UnauthorizedClients(database).list()}
@@ -68,7 +64,7 @@ async def test_the_first_tenant_ends_and_refuses_every_login_that_names_none(
 
     if tenant_is_stored:
         stored.add(BasicCredentials(name="acme", username="acme", mount_point="acme"))
-        await look(gateway)
+        await gateway.look()
     else:
         await gateway.accept("device", **token(mount_point="acme"))
     assert [gateway.state(connection) for connection in (*early, chosen)] == [State.CLOSED] * 3 + [
@@ -90,7 +86,7 @@ async def test_a_connected_client_stays_if_all_tenants_are_chosen_in_time(gatewa
     ann = await gateway.accept(user_name="ann")
     stored.confine("ann", None, None, all_tenants=True)
     stored.add(BasicCredentials(name="acme", username="acme", mount_point="acme"))
-    await look(gateway)
+    await gateway.look()
     assert gateway.state(ann) is State.CONNECTED
 
 
@@ -115,7 +111,7 @@ async def test_each_tenants_failed_login_has_a_row_whose_block_cuts_off_only_tha
     }
 
     BlockedClients(database).put([Block(Subject.CLIENT_ID, "$tenant:acme:sensor-1")])
-    await look(gateway)
+    await gateway.look()
     assert [gateway.state(connection) for connection in healthy.values()] == [State.CLOSED, State.CONNECTED]
     assert await gateway.code(gateway.connect("sensor-1", **failing[0])) == BANNED
 
@@ -128,7 +124,7 @@ async def test_a_block_concerns_only_its_tenant(gateway, database, subject, valu
     logins = {name: token(mount_point=name) for name in ("acme", "globex")} | {"": token(all_tenants=True)}
     connections = {name: await gateway.accept("sensor-1", **login) for name, login in logins.items()}
     BlockedClients(database).put([Block(subject, value, mount_point=scope)])
-    await look(gateway)
+    await gateway.look()
     assert {name for name, each in connections.items() if gateway.state(each) is State.CLOSED} == blocked
     for name, login in logins.items():
         if name in blocked:

@@ -74,7 +74,7 @@ async def test_live_messages(qos):
     here.subscribe("other", "#", Subscription(0))
     topics = [*(f"a/secret/{number}" for number in range(MANY)), "b", "a/b"]
     here.fanout.take(
-        [fanout.Record(fanout.Sent((0, at), topic, qos), "#") for at, topic in enumerate(topics)]
+        [fanout.record_of(fanout.Sent((0, at), topic, qos), "#") for at, topic in enumerate(topics)]
     )
     assert [message.topic for message in client.publishes()] == ["a/b"]
     assert [message.topic for message in other.publishes()] == topics

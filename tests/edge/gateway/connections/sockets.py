@@ -19,7 +19,7 @@ class Socket(FakeSocket):
 
     def __init__(self, client_id="c", *, handler=None, limits=None, unsent=64 << 20, budget=None, **connect):
         super().__init__()
-        self._is_reading, self._is_full, self._size, self._high = True, False, 0, 0
+        self._is_full, self._size, self._high = False, 0, 0
         self._unread = []
         self.handler = handler or Mock()
         self.connection = Connection(self.handler, limits or ServerLimits(), Outbox(), unsent, None, budget)
@@ -37,7 +37,7 @@ class Socket(FakeSocket):
 
     def pass_on(self):
         """Let the gateway read, unless it has paused."""
-        if self._is_reading and self._unread:
+        if self.reading and self._unread:
             data, self._unread = b"".join(self._unread), []
             self.connection.data_received(data)
 
@@ -63,12 +63,3 @@ class Socket(FakeSocket):
         if self._size > self._high and not self._is_full:
             self._is_full = True
             self.connection.pause_writing()
-
-    def is_reading(self):
-        return self._is_reading
-
-    def pause_reading(self):
-        self._is_reading = False
-
-    def resume_reading(self):
-        self._is_reading = True

@@ -14,8 +14,8 @@ from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.writing import write_packet
 from tests.edge.gateway.connections.sockets import Socket
-from tests.edge.gateway.listeners.fake_gateway import make_slow, open_door, unsent, within
-from tests.live.peers import eventually
+from tests.edge.gateway.listeners.fake_gateway import make_slow, open_door, unsent
+from tests.live.peers import eventually, within
 
 V5 = ProtocolVersion.V5
 PINGS = 2_000_000

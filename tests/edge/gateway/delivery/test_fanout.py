@@ -25,7 +25,7 @@ from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.server import ServerConnection
 from sluicemq.contracts import routed_record
 from sluicemq.contracts.publish_record import PublishRecord, encode_headers
-from sluicemq.formats.headers import FILTER, ID, Headers
+from sluicemq.formats.headers import FILTER, ID
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.formats.topics import matches
 from sluicemq.telemetry.counters import Counters
@@ -74,30 +74,17 @@ class Sent:
     retain: bool = False
 
 
-class Record:
+def record_of(sent: Sent, filter: str) -> Message:
     """A record of the downlink, as a consumer gives it."""
-
-    def __init__(self, sent: Sent, filter: str) -> None:
-        publish = PublishRecord(sent.topic, b"", sent.publisher, "gw", sent.qos, sent.retain)
-        self.payload = b"%d:%d" % sent.place
-        self.all_headers: Headers = [
-            *encode_headers(publish),
-            (routed_record.TOPIC, sent.topic.encode()),
-            (ID, routed_record.encode_id(*sent.place)),
-            (FILTER, filter.encode()),
-        ]
-
-    def partition(self) -> int:
-        return 0
-
-    def offset(self) -> int:
-        return 0
-
-    def value(self) -> bytes:
-        return self.payload
-
-    def headers(self) -> Headers:
-        return self.all_headers
+    publish = PublishRecord(sent.topic, b"", sent.publisher, "gw", sent.qos, sent.retain)
+    headers = [
+        *encode_headers(publish),
+        (routed_record.TOPIC, sent.topic.encode()),
+        (ID, routed_record.encode_id(*sent.place)),
+        (FILTER, filter.encode()),
+    ]
+    topic, value = "tbmq.msg.downlink.basic.gw1", b"%d:%d" % sent.place
+    return Message(topic=topic, partition=0, offset=0, value=value, headers=headers, timestamp=(1, 90_000))
 
 
 class Setting:
@@ -134,7 +121,7 @@ class Setting:
 
     def take(self, sent: Sent, *filters: str) -> None:
         for filter in filters:
-            self.fanout.take([cast(Message, Record(sent, filter))])
+            self.fanout.take([record_of(sent, filter)])
 
     def got(self, client_id: str) -> list[Got]:
         """The client's messages since the last call."""
@@ -381,8 +368,8 @@ async def test_a_replay_with_a_newer_table_delivers_nothing_before_an_answered_p
     """The client got offset 5 on another node. A router that takes over routes it again, now to this one."""
     here = Setting(FakeClient("c"))
     here.subscribe("c", "t", Subscription(0))
-    answer = Record(Sent((0, 6), "t"), PROBE_KEY)
-    answer.all_headers[:0] = [
+    answer = record_of(Sent((0, 6), "t"), PROBE_KEY)
+    answer.headers()[:0] = [
         (name, b"1") for name in ("probe", "generation", "table-partition", "table-version")
     ]
     here.fanout.take([answer])

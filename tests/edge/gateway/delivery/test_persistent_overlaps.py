@@ -16,7 +16,7 @@ from sluicemq.contracts.subscription_record import DEVICE_KIND, SubscriptionReco
 from sluicemq.formats.topics import matches
 from tests.edge.gateway.delivery.devices.client import FakeConnection
 from tests.edge.gateway.delivery.devices.test_feed import Setting as FeedSetting
-from tests.edge.gateway.delivery.test_fanout import HELD, FakeClient, Record, Sent, Setting, by, shown
+from tests.edge.gateway.delivery.test_fanout import HELD, FakeClient, Sent, Setting, by, record_of, shown
 
 
 class KeptClient(FakeConnection):
@@ -89,11 +89,9 @@ async def check(
     repeats = Repeats()
     for offset, (message, filter) in enumerate(log):
         if not repeats.is_repeat(*message.place, "c", filter):
-            record = Record(message, filter)
+            record = record_of(message, filter)
             feed.take(
-                Message(
-                    offset, "c", *message.place, message.topic, filter, record.payload, record.all_headers
-                )
+                Message(offset, "c", *message.place, message.topic, filter, record.value(), record.headers())
             )
     for message, filter in downlink[behind:]:
         here.take(message, filter)

@@ -1,7 +1,7 @@
 """A fake gateway that accepts every client and records events, for transport tests."""
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Any, cast
@@ -31,12 +31,6 @@ MESSAGE_BYTES = 4_096
 """The size limit of a WebSocket message."""
 UNSENT_BYTES = 65_536
 """Buffered bytes at which a client counts as slow."""
-
-
-async def within[T](awaitable: Awaitable[T]) -> T:
-    """Await with a timeout."""
-    async with asyncio.timeout(30):
-        return await awaitable
 
 
 class Shell(Connection):

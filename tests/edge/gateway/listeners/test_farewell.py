@@ -9,8 +9,9 @@ from edge.mqtt.limits import ServerLimits
 from edge.mqtt.packets import Connect, Disconnect
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.writing import write_packet
-from tests.edge.gateway.listeners.fake_gateway import open_door, within
+from tests.edge.gateway.listeners.fake_gateway import open_door
 from tests.edge.mqtt.test_reading import read_all
+from tests.live.peers import within
 
 V5 = ProtocolVersion.V5
 CONNECT = write_packet(Connect("c", V5), V5)

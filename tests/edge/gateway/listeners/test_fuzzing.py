@@ -1,7 +1,6 @@
 """No WebSocket input raises an exception, and malformed input closes the connection."""
 
 import asyncio
-from typing import Any
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -12,6 +11,7 @@ from edge.mqtt.packets import Connect
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.states import State
 from edge.mqtt.writing import write_packet
+from tests.edge.gateway.access.harness import FakeSocket
 from tests.edge.gateway.listeners.fake_gateway import FakeGateway
 from tests.edge.gateway.listeners.test_websocket import request
 from tests.edge.mqtt.strategies import BOUNDED
@@ -19,18 +19,18 @@ from tests.edge.mqtt.strategies import BOUNDED
 V5 = ProtocolVersion.V5
 
 
-class FakeSocket(asyncio.Transport):
-    """A fake transport that accepts all writes."""
+class Socket(FakeSocket):
+    """Fails if it is written to after its end."""
 
-    def __init__(self) -> None:
-        super().__init__()
-        self.written = b""
-        self.is_over = False
-        self.is_read = True
+    is_over = False
+
+    @property
+    def written(self) -> bytes:
+        return b"".join(self.sent)
 
     def write(self, data: bytes | bytearray | memoryview) -> None:
         assert not self.is_over, "written to what is closed"
-        self.written += bytes(data)
+        super().write(data)
 
     def close(self) -> None:
         self.is_over = True
@@ -39,26 +39,6 @@ class FakeSocket(asyncio.Transport):
 
     def can_write_eof(self) -> bool:
         return True
-
-    def is_closing(self) -> bool:
-        return False
-
-    def is_reading(self) -> bool:
-        return self.is_read
-
-    def pause_reading(self) -> None:
-        self.is_read = False
-
-    def resume_reading(self) -> None:
-        self.is_read = True
-
-    def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None: ...
-
-    def get_write_buffer_size(self) -> int:
-        return 0
-
-    def get_extra_info(self, name: str, default: Any = None) -> Any:  # noqa: ARG002
-        return default
 
 
 frames = st.builds(
@@ -77,7 +57,7 @@ def test_arbitrary_frames_raise_nothing(
 ) -> None:
     async def run() -> None:
         fake_gateway = FakeGateway(ServerLimits(maximum_packet_size=1_000))
-        shell, socket = fake_gateway.over_websocket(), FakeSocket()
+        shell, socket = fake_gateway.over_websocket(), Socket()
         shell.connection_made(socket)
         if is_upgraded:
             shell.data_received(request())
@@ -103,7 +83,7 @@ def test_arbitrary_upgrade_requests_raise_nothing(data: bytes, size: int) -> Non
     async def run() -> None:
         for whole in (data + b"\r\n\r\n", request()[:60] + data + request()[60:]):
             fake_gateway = FakeGateway(ServerLimits())
-            shell, socket = fake_gateway.over_websocket(), FakeSocket()
+            shell, socket = fake_gateway.over_websocket(), Socket()
             shell.connection_made(socket)
             for at in range(0, len(whole), size):
                 shell.data_received(whole[at : at + size])

@@ -10,9 +10,9 @@ from edge.gateway.listeners.origins import is_foreign
 from edge.gateway.listeners.settings import ListenerSettings
 from sluicemq.identity.database import open_database
 from sluicemq.identity.stored_providers import StoredProviders
-from tests.edge.gateway.listeners.fake_gateway import open_listeners, within
+from tests.edge.gateway.listeners.fake_gateway import open_listeners
 from tests.edge.gateway.listeners.test_websocket import CONNECT, request
-from tests.live.peers import TIMEOUT
+from tests.live.peers import TIMEOUT, within
 
 pytestmark = pytest.mark.simulated
 

@@ -15,14 +15,8 @@ from edge.mqtt.limits import ServerLimits
 from edge.mqtt.packets import Connect, Disconnect, Publish, Will
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.writing import write_packet
-from tests.edge.gateway.listeners.fake_gateway import (
-    MESSAGE_BYTES,
-    FakeGateway,
-    make_slow,
-    open_door,
-    unsent,
-    within,
-)
+from tests.edge.gateway.listeners.fake_gateway import MESSAGE_BYTES, FakeGateway, make_slow, open_door, unsent
+from tests.live.peers import within
 
 V5 = ProtocolVersion.V5
 PINGREQ, PINGRESP = bytes.fromhex("C000"), bytes.fromhex("D000")

@@ -35,19 +35,6 @@ LARGE = Publish("t", bytes(500_000))
 CONNECT = Connect("id", V5, will=Will("w", b"will"))
 
 
-class Socket(FakeSocket):
-    reading = True
-
-    def is_reading(self):
-        return self.reading
-
-    def pause_reading(self):
-        self.reading = False
-
-    def resume_reading(self):
-        self.reading = True
-
-
 class Gateway(Guarded):
     """Records the packets that reach the application."""
 
@@ -65,7 +52,7 @@ class Gateway(Guarded):
 
     def open(self, *packets):
         connection = Connection(self, ServerLimits(), self.outbox, 1 << 20)
-        connection.connection_made(self.sockets.setdefault(connection, Socket()))
+        connection.connection_made(self.sockets.setdefault(connection, FakeSocket()))
         send(connection, *packets)
         return connection
 

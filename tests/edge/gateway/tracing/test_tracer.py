@@ -3,8 +3,6 @@
 from types import SimpleNamespace
 from typing import Any, cast
 
-from confluent_kafka import Message
-
 from edge.gateway.connections.connection import Connection
 from edge.gateway.matching.local import Subscription
 from edge.gateway.tracing import tracer as tracing
@@ -16,7 +14,7 @@ from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.link.port import FENCED, InboundMessage, Result
 from sluicemq.contracts.persisted_record import Message as KeptMessage
 from sluicemq.contracts.trace_record import TraceSwitch
-from tests.edge.gateway.delivery.test_fanout import FakeClient, Record, Sent, Setting
+from tests.edge.gateway.delivery.test_fanout import FakeClient, Sent, Setting, record_of
 
 PUBLISHES = "tbmq.msg.all"
 
@@ -32,16 +30,6 @@ class Trace:
 
     def kinds(self) -> list[str]:
         return [step["step"] for step in self.steps]
-
-
-class Routed(Record):
-    """A downlink record with its Kafka metadata."""
-
-    def topic(self) -> str:
-        return "tbmq.msg.downlink.basic.gw1"
-
-    def timestamp(self) -> tuple[int, int]:
-        return 1, 90_000
 
 
 def inbound(client_id, topic):
@@ -101,7 +89,7 @@ async def test_a_delivery_and_its_acknowledgement() -> None:
     setting = Setting(client)
     setting.subscribe("c1", "a/+", Subscription(1))
     setting.tracing.active = trace.tracer
-    setting.fanout.take([cast(Message, Routed(Sent((3, 8), "a/b"), "a/+"))])
+    setting.take(Sent((3, 8), "a/b"), "a/+")
     assert trace.kinds() == ["routed", "sent"]
     routed, sent = trace.steps
     assert (routed["message"], routed["filter"], routed["kafka"]["at_ms"]) == ("3:8", "a/+", 90_000)
@@ -120,7 +108,7 @@ async def test_deliveries_to_a_traced_client_are_traced() -> None:
     for client in ("c1", "c2"):
         setting.subscribe(client, "a", Subscription(0))
     setting.tracing.active = trace.tracer
-    setting.fanout.take([cast(Message, Routed(Sent((0, 1), "a", 0), "a"))])
+    setting.take(Sent((0, 1), "a", 0), "a")
     assert [(step["step"], step.get("client")) for step in trace.steps] == [("routed", None), ("sent", "c1")]
 
 
@@ -130,7 +118,7 @@ async def test_a_traced_publishers_message_is_followed_to_all_receivers() -> Non
     for client in ("c1", "c2"):
         setting.subscribe(client, "a", Subscription(0))
     setting.tracing.active = trace.tracer
-    setting.fanout.take([cast(Message, Routed(Sent((0, 1), "a", 0), "a"))])
+    setting.take(Sent((0, 1), "a", 0), "a")
     assert [step.get("client") for step in trace.steps] == [None, "c1", "c2"]
 
 
@@ -139,17 +127,17 @@ async def test_unselected_messages_are_not_traced() -> None:
     setting = Setting(FakeClient("c1"))
     setting.subscribe("c1", "a", Subscription(0))
     setting.tracing.active = trace.tracer
-    setting.fanout.take([cast(Message, Routed(Sent((0, 1), "a", 0), "a"))])
+    setting.take(Sent((0, 1), "a", 0), "a")
     assert trace.steps == []
     assert len(setting.clients["c1"].publishes()) == 1
 
 
 def test_a_persistent_clients_message() -> None:
     trace = Trace(TraceSwitch("t", "c1", None, 1), TraceSwitch("u", None, "a", 1))
-    record = Routed(Sent((1, 5), "a"), "a")
-    trace.tracer.queued(cast(Message, record), "c1")
+    record = record_of(Sent((1, 5), "a"), "a")
+    trace.tracer.queued(record, "c1")
     connection = cast(Connection, SimpleNamespace(client_id="c1"))
-    message = KeptMessage(40, "c1", 1, 5, "a", "a", b"", record.all_headers)
+    message = KeptMessage(40, "c1", 1, 5, "a", "a", b"", record.headers())
     trace.tracer.sent(connection, message, DeliveryOutcome.SENT, False)
     trace.tracer.completed(connection, DeliveryCompleted(41, OutgoingMessage("a", tag=40)))
     assert trace.kinds() == ["routed", "sent", "acknowledged"]
@@ -171,7 +159,7 @@ async def test_rejected_and_undelivered_messages_are_traced() -> None:
     setting = Setting(slow)
     setting.subscribe("c1", "a", Subscription(0))
     setting.tracing.active = trace.tracer
-    setting.fanout.take([cast(Message, Routed(Sent((0, 1), "a", 0), "a"))])
+    setting.take(Sent((0, 1), "a", 0), "a")
     assert trace.kinds()[1:] == ["routed", "dropped"]
     assert trace.steps[-1]["reason"] == "slow"
 

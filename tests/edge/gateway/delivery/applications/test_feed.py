@@ -32,23 +32,9 @@ from sluicemq.telemetry.counters import Counters
 from tests.edge.gateway.delivery.devices.client import FakeConnection, message_headers
 
 
-class Record:
+def record_at(offset: int, headers: Headers) -> KafkaMessage:
     """A record of the application's topic, as a consumer gives it."""
-
-    def __init__(self, offset: int, headers: Headers) -> None:
-        self._offset, self._headers = offset, headers
-
-    def partition(self) -> int:
-        return 0
-
-    def offset(self) -> int:
-        return self._offset
-
-    def value(self) -> bytes:
-        return b"%d" % self._offset
-
-    def headers(self) -> Headers:
-        return self._headers
+    return KafkaMessage(partition=0, offset=offset, value=b"%d" % offset, headers=headers)
 
 
 class Setting:
@@ -90,8 +76,7 @@ class Setting:
         **more: Any,
     ) -> None:
         for offset in offsets:
-            record = Record(offset, message_headers((partition, source(offset)), **more))
-            self.feed.take(cast(KafkaMessage, record))
+            self.feed.take(record_at(offset, message_headers((partition, source(offset)), **more)))
         self.feed.pump()
 
     def sent(self) -> list[tuple[int, bool]]:
@@ -229,7 +214,7 @@ async def test_duplicates_markers_and_poison_records_are_skipped() -> None:
     here = Setting()
     here.take(0, 1, source=lambda _: 5)
     here.take(2, qos=1, topic=probe_record.PROBE_KEY, filter=probe_record.PROBE_KEY)
-    here.feed.take(cast(KafkaMessage, Record(3, [(ID, b"x"), (FILTER, b"a")])))
+    here.feed.take(record_at(3, [(ID, b"x"), (FILTER, b"a")]))
     here.take(4)
     assert here.sent() == [(0, False)]  # 4 is below 5 at the source
     here.take(6)

@@ -37,7 +37,7 @@ class Session:
         """(QoS, RETAIN) of what the next record of the log brings."""
         feed, message = self.setting.feed, persisted_record.decode(self.offset, b"c", b"x", headers)
         if self.is_application:
-            feed.take(application.Record(self.offset, headers))
+            feed.take(application.record_at(self.offset, headers))
             feed.pump()
         elif self.offset:
             self.setting.take(message)

@@ -22,11 +22,11 @@ from sluicemq.identity.answers import Skipped
 from sluicemq.identity.chain import OPEN, Chain
 from sluicemq.identity.providers.http_service import HttpProvider, ServiceCall
 from tests.edge.gateway.access.harness import Quick
-from tests.edge.gateway.listeners.fake_gateway import open_listeners, within
+from tests.edge.gateway.listeners.fake_gateway import open_listeners
 from tests.edge.gateway.listeners.guarded.test_proxied import LINE
 from tests.edge.gateway.listeners.guarded.tls_clients import V5, client_context, heard, tls_client
 from tests.edge.gateway.listeners.test_websocket import request
-from tests.live.peers import eventually
+from tests.live.peers import eventually, within
 
 PLACES = 4
 

@@ -12,14 +12,14 @@ from typing import Any
 import pytest
 
 from admin.node.server import reload_on_hangup
-from tests.edge.gateway.listeners.fake_gateway import open_listeners, within
+from tests.edge.gateway.listeners.fake_gateway import open_listeners
 from tests.edge.gateway.listeners.guarded.authority import Authority
 from tests.edge.gateway.listeners.guarded.tls_clients import (
     client_context,
     connect_packet,
     tls_client,
 )
-from tests.live.peers import eventually
+from tests.live.peers import eventually, within
 
 
 async def shown(settings: dict[str, Any], own: ssl.SSLContext) -> tuple[bytes, ...] | None:

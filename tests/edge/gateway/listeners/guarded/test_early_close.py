@@ -5,9 +5,9 @@ from websockets.asyncio.client import connect
 
 from edge.mqtt.packets import Disconnect, Publish
 from edge.mqtt.writing import write_packet
-from tests.edge.gateway.listeners.fake_gateway import open_listeners, within
+from tests.edge.gateway.listeners.fake_gateway import open_listeners
 from tests.edge.gateway.listeners.guarded.tls_clients import V5, client_context, connect_packet, tls_client
-from tests.live.peers import eventually
+from tests.live.peers import eventually, within
 
 PUBLISH = Publish("t", bytes(200_000))
 DATA = connect_packet("c") + write_packet(PUBLISH, V5) + write_packet(Disconnect(), V5)

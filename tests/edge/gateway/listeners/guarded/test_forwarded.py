@@ -12,8 +12,9 @@ from websockets.exceptions import InvalidStatus
 
 from edge.gateway.listeners.addresses import forwarded_origin
 from edge.gateway.listeners.settings import ListenerSettings
-from tests.edge.gateway.listeners.fake_gateway import open_listeners, within
+from tests.edge.gateway.listeners.fake_gateway import open_listeners
 from tests.edge.gateway.listeners.guarded.tls_clients import connect_packet
+from tests.live.peers import within
 
 HAPROXY = shutil.which("haproxy") or shutil.which("haproxy", path="/usr/sbin")
 CONFIG = """

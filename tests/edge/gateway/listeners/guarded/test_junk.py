@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from tests.edge.gateway.listeners.fake_gateway import open_listeners, within
+from tests.edge.gateway.listeners.fake_gateway import open_listeners
 from tests.edge.gateway.listeners.guarded.authority import Authority
 from tests.edge.gateway.listeners.guarded.tls_clients import (
     client_context,
@@ -14,7 +14,7 @@ from tests.edge.gateway.listeners.guarded.tls_clients import (
     heard,
     tls_client,
 )
-from tests.live.peers import eventually
+from tests.live.peers import eventually, within
 
 
 @pytest.mark.integration

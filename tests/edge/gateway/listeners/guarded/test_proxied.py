@@ -16,7 +16,7 @@ from websockets.frames import Frame, Opcode
 from edge.gateway.listeners import guarded_port
 from edge.mqtt.packets import Publish
 from edge.mqtt.writing import write_packet
-from tests.edge.gateway.listeners.fake_gateway import FakeGateway, open_listeners, within
+from tests.edge.gateway.listeners.fake_gateway import FakeGateway, open_listeners
 from tests.edge.gateway.listeners.guarded.authority import Authority
 from tests.edge.gateway.listeners.guarded.tls_clients import (
     V5,
@@ -26,7 +26,7 @@ from tests.edge.gateway.listeners.guarded.tls_clients import (
     tls_client,
 )
 from tests.edge.gateway.listeners.test_websocket import request
-from tests.live.peers import eventually
+from tests.live.peers import eventually, within
 
 LINE = b"PROXY TCP4 192.0.2.7 10.0.0.1 56324 8883\r\n"
 BINARY = b"\r\n\r\n\0\r\nQUIT\n" + struct.pack(

@@ -7,10 +7,11 @@ import pytest
 
 from edge.mqtt.packets import Publish
 from edge.mqtt.writing import write_packet
-from tests.edge.gateway.listeners.fake_gateway import open_listeners, within
+from tests.edge.gateway.listeners.fake_gateway import open_listeners
 from tests.edge.gateway.listeners.guarded.authority import Authority
 from tests.edge.gateway.listeners.guarded.test_proxied import LINE, connected
 from tests.edge.gateway.listeners.guarded.tls_clients import V5, client_context, connect_packet, tls_client
+from tests.live.peers import within
 
 PACKETS = connect_packet("c") + write_packet(Publish("t", b""), V5)
 

@@ -26,7 +26,7 @@ from edge.mqtt.writing import write_packet
 from sluicemq.configuration.sections.listeners import ListenerSection
 from sluicemq.kafka_config.timeouts import RoundTrip
 from sluicemq.telemetry.counters import Counters
-from tests.edge.gateway.listeners.fake_gateway import FakeGateway, make_slow, open_listeners, within
+from tests.edge.gateway.listeners.fake_gateway import FakeGateway, make_slow, open_listeners
 from tests.edge.gateway.listeners.guarded.authority import Authority
 from tests.edge.gateway.listeners.guarded.tls_clients import (
     PINGREQ,
@@ -37,7 +37,7 @@ from tests.edge.gateway.listeners.guarded.tls_clients import (
     heard,
     tls_client,
 )
-from tests.live.peers import eventually
+from tests.live.peers import eventually, within
 
 
 async def test_a_tls_client_connects_and_is_served(authority: Authority, settings: dict[str, Any]) -> None:

@@ -11,8 +11,8 @@ from pathlib import Path
 from edge.mqtt.packets import Connect
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.writing import write_packet
-from tests.edge.gateway.listeners.fake_gateway import within
 from tests.edge.gateway.listeners.guarded.authority import Authority, Issued
+from tests.live.peers import within
 
 V5 = ProtocolVersion.V5
 PINGREQ, PINGRESP = bytes.fromhex("C000"), bytes.fromhex("D000")
