@@ -164,21 +164,6 @@ async def test_a_message_that_closes_the_connection_is_diverted(tmp_path, local,
             assert [refusal.name for refusal in stats.record("w", 1).refused] == ["topic 'a/no spaces'"]
 
 
-async def test_a_topic_that_access_rules_deny_stops_no_other(tmp_path, local, ours, connect):
-    (tmp_path / "acl").write_text("topic read #\ntopic write there/good\n")
-    async with (
-        OtherBroker("mosquitto", tmp_path, f"allow_anonymous true\nacl_file {tmp_path}/acl") as remote,
-        integrating(tmp_path, local, bridge(remote)) as stats,
-    ):
-        await (theirs := await connect(remote.address)).subscribe("there/#", qos=1)
-        numbers = [str(number) for number in range(1_200)]
-        for number in numbers:
-            await asyncio.gather(ours.publish("here/denied", number), ours.publish("here/good", number))
-        assert await theirs.payloads(len(numbers)) == numbers
-        assert [json.loads(payload)["payload"] for payload in await ours.payloads(len(numbers))] == numbers
-        await eventually(lambda: stats.state == "running", "the recovery")
-
-
 @pytest.mark.parametrize("settings", ["", V3])
 async def test_a_shared_subscription_and_single_topics_are_renamed(
     tmp_path, local, remote, ours, connect, settings

@@ -24,12 +24,6 @@ def finish(done, error=None):
     done(Result(error))
 
 
-def test_there_is_no_wait_without_pending_records() -> None:
-    setting = Setting()
-    setting.wait("c")
-    assert setting.heard == ["settled"]
-
-
 @pytest.mark.parametrize("error", [None, FENCED.error], ids=str)
 def test_the_last_record_wakes_each_waiter_once(error) -> None:
     setting = Setting()

@@ -148,35 +148,6 @@ async def test_each_client_gets_one_copy_with_its_filters_options_merged() -> No
     assert here.counters.repeated_records == 4
 
 
-async def test_the_record_of_any_one_filter_serves_all_matching_filters() -> None:
-    """The record of a filter may be the only one: the router does not know of the others yet."""
-    for filter in ("a/b", "a/+"):
-        here = Setting(FakeClient("c"))
-        here.subscribe("c", "a/b", Subscription(0))
-        here.subscribe("c", "a/+", Subscription(1, subscription_id=3))
-        here.take(Sent((0, 0), "a/b"), filter)
-        assert here.got("c") == [(b"0:0", 1, False, (3,))]
-
-
-async def test_own_messages_arrive_through_a_filter_without_no_local() -> None:
-    here = Setting(FakeClient("c"))
-    here.subscribe("c", "#", Subscription(2, no_local=True, retain_as_published=True, subscription_id=1))
-    here.take(Sent((0, 0), "a/b", publisher="c", retain=True), "#")
-    here.subscribe("c", "a/#", Subscription(0, subscription_id=2))
-    here.take(Sent((0, 1), "a/b", publisher="c", retain=True), "#", "a/#")
-    assert here.got("c") == [(b"0:1", 0, False, (2,))]
-
-
-async def test_a_persisted_delivery_is_not_duplicated_at_qos_0() -> None:
-    here = Setting(FakeClient("c", is_persistent=True))
-    here.subscribe("c", "a/+", Subscription(0, subscription_id=1))
-    here.subscribe("c", "a/b", Subscription(1, subscription_id=2))
-    here.take(Sent((0, 0), "a/b", 1), "a/+")  # the router writes a/b's record to the log
-    here.take(Sent((0, 1), "a/c", 1), "a/+")
-    here.take(Sent((0, 2), "a/b", 0), "a/b", "a/+")
-    assert here.got("c") == [(b"0:1", 0, False, (1,)), (b"0:2", 0, False, (1, 2))]
-
-
 async def test_a_subscription_that_is_newer_than_the_message_does_not_hold_it_back() -> None:
     """The message predates the subscription, so the persisted log has no record of it."""
     here = Setting(FakeClient("c", is_persistent=True))

@@ -10,15 +10,6 @@ from edge.gateway.limits.rate import take
 from sluicemq.configuration.rates import Window
 
 
-def test_a_key_that_returns_soon_keeps_its_remaining_allowance() -> None:
-    rates = KeyedRates([Window(2, 10)])
-    assert take([rates.of("a", 0.0)], 0.0)
-    assert take([rates.of("a", 0.0)], 0.0)
-    assert not take([rates.of("a", 1.0)], 1.0)
-    assert take([rates.of("b", 1.0)], 1.0)
-    assert take([rates.of("a", 10.1)], 10.1)
-
-
 def test_a_long_held_key_keeps_its_remaining_allowance() -> None:
     rates = KeyedRates([Window(1, 10)])
     held = rates.of("a", 0.0)

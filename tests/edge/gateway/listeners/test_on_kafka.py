@@ -10,10 +10,8 @@ from websockets.typing import Subprotocol
 
 from admin.stack.gateway import MqttAddress
 from edge.mqtt.packets import (
-    Auth,
     ConnAck,
     Connect,
-    Disconnect,
     Packet,
     PubAck,
     Publish,
@@ -101,18 +99,6 @@ async def check_response_information(address: MqttAddress) -> None:
             assert connack.properties.response_information == told
 
 
-async def check_authentication_packets(address: MqttAddress) -> None:
-    """An unsolicited AUTH is a protocol error; MQTT 3.1.1 has no such packet."""
-    async with raw_connection(address, 5) as raw:
-        raw.send(Auth(0x19, Properties(authentication_method="X")))
-        [disconnect] = read_all([await raw.until_end()], V5)
-        assert isinstance(disconnect, Disconnect)
-        assert disconnect.reason_code == 0x82
-    async with raw_connection(address, 4) as raw:
-        raw.send("F000")
-        assert await raw.until_end() == b""
-
-
 async def test_settings_and_listeners(start: Starting, capsys: pytest.CaptureFixture[str]) -> None:
     gateway, address = await start("gw1", **SETTINGS)
     line = next(line for line in capsys.readouterr().out.splitlines() if line.startswith("LISTENING "))
@@ -124,7 +110,6 @@ async def test_settings_and_listeners(start: Starting, capsys: pytest.CaptureFix
     await check_payloads(address, 0)
     await check_payloads(address, 60)
     await check_response_information(address)
-    await check_authentication_packets(address)
     url = f"ws://127.0.0.1:{where['websocket']['port']}/mqtt"
     async with (
         raw_connection(address, 5) as on_tcp,

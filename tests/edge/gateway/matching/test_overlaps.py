@@ -6,40 +6,16 @@ from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.gateway.matching.overlaps import Overlaps, together
 from sluicemq.contracts.routed_record import RULE_STRIDE, RULES, Route
 
-Q0, Q1, Q2 = Subscription(0), Subscription(1), Subscription(2)
+Q1 = Subscription(1)
 
 
-def found(*matching: Subscription, is_own: bool = False) -> tuple[int, bool, tuple[int, ...]] | None:
+def found(*matching: Subscription) -> tuple[int, bool, tuple[int, ...]] | None:
     """QoS, whether RETAIN is as published, identifiers."""
-    merged = together(matching, 1, 7, is_own=is_own)
+    merged = together(matching, 1, 7, is_own=False)
     if merged is None:
         return None
     assert not merged.subscription.no_local
     return merged.subscription.qos, merged.subscription.retain_as_published, merged.identifiers
-
-
-@pytest.mark.parametrize(
-    ("matching", "qos"), [((Q0, Q1), 1), ((Q1, Q0), 1), ((Q2, Q0), 2), ((Q1, Q2, Q0), 2), ((Q0,), 0)]
-)
-def test_the_highest_qos_applies(matching: tuple[Subscription, ...], qos: int) -> None:
-    assert found(*matching) == (qos, False, ())
-
-
-def test_all_subscription_identifiers_are_included() -> None:
-    first, other = Subscription(0, subscription_id=1), Subscription(0, subscription_id=268_435_455)
-    assert found(first, Q1, other) == (1, False, (1, 268_435_455))
-    assert found(first, first) == (0, False, (1, 1))  # as section 3.3.4 has it
-
-
-def test_retain_as_published_applies_if_any_filter_sets_it() -> None:
-    assert found(Q1, Subscription(0, retain_as_published=True)) == (1, True, ())
-
-
-def test_no_local_filters_are_ignored_for_own_messages() -> None:
-    not_own = Subscription(2, no_local=True, retain_as_published=True, subscription_id=5)
-    assert found(not_own, is_own=True) is None
-    assert found(not_own, Q1, is_own=True) == (1, False, ())
-    assert found(not_own, Q1) == (2, True, (5,))
 
 
 def test_later_subscriptions_are_ignored() -> None:

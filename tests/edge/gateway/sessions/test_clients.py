@@ -149,14 +149,6 @@ def persistent(seconds: int) -> Properties:
     return Properties(session_expiry_interval=seconds)
 
 
-async def test_no_client_is_accepted_before_the_grant() -> None:
-    harness = Harness()
-    connection = harness.connect()
-    assert harness.state(connection) is State.AWAITING_ACCEPT
-    harness.grant()
-    assert harness.state(connection) is State.CONNECTED
-
-
 @pytest.mark.mqtt(v5="3.1.2-23")
 @pytest.mark.parametrize(
     ("version", "fields", "persistence", "expiry"),

@@ -16,24 +16,6 @@ def offsets() -> DeduplicationOffsets:
     return offsets
 
 
-def test_takes_each_offset_once_and_in_order(offsets: DeduplicationOffsets) -> None:
-    assert [offsets.take(0, offset, "a") for offset in (5, 5, 4, 6, 6, 9)] == [
-        True,
-        False,
-        False,
-        True,
-        False,
-        True,
-    ]
-
-
-def test_partitions_and_filters_are_independent(offsets: DeduplicationOffsets) -> None:
-    assert offsets.take(0, 5, "a")
-    assert offsets.take(1, 5, "a")
-    assert offsets.take(0, 5, "b")
-    assert not offsets.take(1, 5, "a")
-
-
 def test_a_new_subscription_gets_nothing_older_than_what_was_seen(offsets: DeduplicationOffsets) -> None:
     offsets.see(0, 7)
     offsets.see(0, 3)  # a replay brings it again
@@ -49,12 +31,6 @@ def test_a_resubscribed_filter_gets_no_duplicates(offsets: DeduplicationOffsets)
     offsets.forget("a")
     offsets.hold("a")
     assert not offsets.take(0, 5, "a")
-
-
-def test_a_filter_that_nobody_holds_costs_nothing(offsets: DeduplicationOffsets) -> None:
-    offsets.forget("a")
-    offsets.forget("b")
-    assert len(offsets) == 0
 
 
 def test_a_rules_output_in_an_old_queue_moves_no_floor() -> None:

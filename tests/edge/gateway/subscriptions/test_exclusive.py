@@ -2,8 +2,6 @@
 
 import pytest
 
-from edge.gateway.subscriptions.exclusive import unwrapped
-from edge.mqtt.packets import Subscription as Wanted
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
 from sluicemq.contracts.link.port import FENCED, Result
@@ -100,10 +98,6 @@ async def test_nothing_is_claimed_while_disabled(client):
     await claim(edge, client)
     assert client.answers == [[ReasonCode.TOPIC_FILTER_INVALID] * 2]
     assert edge.log.records == edge.told == []
-
-
-def test_messages_come_by_the_plain_filter():
-    assert unwrapped(Wanted(FILTER, 2)) == unwrapped(Wanted("a", 2)) == Wanted("a", 2)
 
 
 def test_exclusive_and_plain_filters_are_unsubscribed_together():

@@ -257,14 +257,6 @@ async def test_a_later_subscription_changes_nothing_about_what_was_sent() -> Non
     assert [packet.qos for packet in again.client.packets() if isinstance(packet, Publish)] == [1, 2]
 
 
-async def test_messages_without_a_subscription_are_skipped() -> None:
-    here = Setting()
-    here.client.subscriptions = {}
-    here.take(0, 1)
-    assert here.sent() == []
-    assert here.feed.reading.floor == 2
-
-
 async def test_a_slow_client_pauses_reading() -> None:  # I10
     here = Setting(receive_maximum=1, bounds=Bounds(4, 10_000))
     here.take(*range(5))

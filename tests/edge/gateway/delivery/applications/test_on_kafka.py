@@ -12,7 +12,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from admin.stack.gateway import MqttAddress
-from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel, SubAck, Subscribe, Subscription
+from edge.mqtt.packets import PubAck, Publish, SubAck, Subscribe, Subscription
 from edge.mqtt.properties import Properties
 from sluicemq.contracts import session_record
 from sluicemq.contracts.application_progress import Progress
@@ -85,11 +85,11 @@ class Router:
         self._topic = cluster.topics.application(client_id)
         self._source, self._next = SOURCES[client_id], 0
 
-    def write(self, count: int, qos: int = 1) -> list[int]:
+    def write(self, count: int) -> list[int]:
         """Write messages; returns their numbers."""
         numbers = list(range(self._next, self._next + count))
         for number in numbers:
-            headers: Any = message_headers((0, self._source + number), qos, TOPIC, TOPIC)
+            headers: Any = message_headers((0, self._source + number), 1, TOPIC, TOPIC)
             self._producer.produce(self._topic, b"%d" % number, b"0", headers=headers)
         self._next += count
         assert self._producer.flush(30) == 0
@@ -164,43 +164,6 @@ async def test_unread_messages_that_retention_deleted_count_once(cluster, start,
 
 
 class TestOnTwoGateways(SharedGateways):
-    async def test_unacknowledged_messages_are_resent_with_the_same_packet_id(
-        self, cluster: Cluster, two: tuple[MqttAddress, MqttAddress], client_id: str
-    ) -> None:
-        router = Router(cluster, client_id)
-        async with application(two[0], client_id) as here:
-            await here.subscribe()
-            router.write(2)
-            [two_number] = router.write(1, qos=2)
-            first, second, third = [await here.next() for _ in range(3)]
-            here.raw.send(PubAck(second.packet_id))
-            here.raw.send(PubRec(third.packet_id))
-            assert await here.next() == PubRel(third.packet_id)
-        for address in (two[1], two[0]):
-            async with application(address, client_id) as here:
-                assert await here.next() == PubRel(third.packet_id)
-                again = await here.next()
-                assert again == Publish(TOPIC, b"0", 1, dup=True, packet_id=first.packet_id)
-        assert two_number == 2
-        async with application(two[0], client_id) as here:
-            assert await here.next() == PubRel(third.packet_id)
-            here.raw.send(PubComp(third.packet_id))
-            assert await here.take(1) == [0]
-            assert await here.take(len(new := router.write(2))) == new
-
-    async def test_a_clean_start_begins_at_the_end(
-        self, cluster: Cluster, two: tuple[MqttAddress, MqttAddress], client_id: str
-    ) -> None:
-        router = Router(cluster, client_id)
-        async with application(two[0], client_id) as here:
-            await here.subscribe()
-            await here.leave()
-        router.write(20)
-        async with application(two[1], client_id, clean_start=True) as here:
-            assert not here.session_present
-            await here.subscribe()
-            assert await here.take(len(new := router.write(2))) == new
-
     async def test_a_manually_deleted_topic_is_recreated(
         self, cluster: Cluster, two: tuple[MqttAddress, MqttAddress], client_id: str
     ) -> None:

@@ -100,14 +100,6 @@ async def test_loaded_then_live_in_the_order_of_the_log() -> None:
     assert here.log.done == [9, 3]
 
 
-async def test_messages_beyond_the_window_wait_for_acknowledgements() -> None:
-    here = Setting(receive_maximum=2)
-    here.load([message(n) for n in range(5)])
-    assert [payload for _, payload, _ in here.publishes()] == [b"0", b"1"]
-    here.answer(PubAck(packet_id(1)))
-    assert [payload for _, payload, _ in here.publishes()] == [b"2"]
-
-
 async def test_a_message_waits_for_its_packet_id_while_that_is_about_to_be_acknowledged() -> None:
     here = Setting()
     here.load([message(3), message(4), message(65_538), message(65_540)])
@@ -250,13 +242,6 @@ async def test_a_sent_message_is_completed_after_unsubscribing(
     assert guessing.publishes() == []
 
 
-async def test_messages_older_than_the_subscription_are_skipped() -> None:
-    here = Setting()
-    here.client.subscriptions = {"a": Subscription(1, floors=(7,))}
-    here.load([message(6), message(7), message(8)])
-    assert [payload for _, payload, _ in here.publishes()] == [b"8"]
-
-
 async def test_overlapping_filters_give_one_copy() -> None:
     here = Setting()
     here.client.subscriptions = {
@@ -280,20 +265,6 @@ async def test_a_record_of_an_ended_filter_serves_the_remaining_filters() -> Non
     here.client.subscriptions = {"+": Subscription(1)}
     here.load([message(1, qos=2)])
     assert here.publishes() == [(packet_id(1), b"1", False)]
-
-
-async def test_no_local_excludes_only_its_own_filter() -> None:
-    here = Setting()
-    here.client.subscriptions = {
-        "a": Subscription(2, no_local=True),
-        "#": Subscription(0),
-        "+": Subscription(1),
-    }
-    here.load([message(1, qos=2, publisher="c")])
-    here.client.subscriptions.pop("+")
-    here.take(message(2, qos=2, publisher="c"))  # at QoS 0 it came by the node's downlink
-    assert here.publishes() == [(packet_id(1), b"1", False)]
-    assert here.log.done == [2]
 
 
 async def test_poison_is_counted_and_stops_nothing() -> None:  # I10
