@@ -10,8 +10,7 @@ from edge.client import ConnectionLostError
 from edge.gateway.errors import DuplicateNodeError, LeaseExpiredError
 from edge.mqtt.packets import Will
 from sluicemq.kafka_config.errors import KafkaNotReadyError
-from sluicemq.kafka_io.offsets import Offsets
-from sluicemq.kafka_io.ranges import RangeReader
+from tests.coordinator.publishing.test_batch_publisher import records
 from tests.coordinator.sessions.test_cluster import join, present
 from tests.live.peers import Peer, eventually, within
 
@@ -20,17 +19,8 @@ pytestmark = pytest.mark.system
 
 async def published(cluster, topic):
     """The committed payloads of an MQTT topic."""
-
-    def read():
-        name = cluster.topics.publishes
-        offsets = Offsets(cluster.kafka, committed=False)
-        reader = RangeReader(cluster.kafka)
-        records = [
-            record for n, end in offsets.ends(name).items() for record in reader.records(name, n, 0, end)
-        ]
-        return [record.value().decode() for record in records if record.key() == topic.encode()]
-
-    return await asyncio.to_thread(read)
+    found = await asyncio.to_thread(records, cluster, cluster.topics.publishes)
+    return [record.value().decode() for record in found if record.key() == topic.encode()]
 
 
 @pytest.fixture

@@ -13,8 +13,7 @@ from edge.client import Client
 from edge.mqtt.packets import Connect
 from edge.mqtt.protocol import ProtocolVersion
 from sluicemq.kafka_io.admin.python_admin import new_python_admin
-from sluicemq.kafka_io.offsets import first_ends
-from sluicemq.kafka_io.ranges import RangeReader
+from tests.coordinator.publishing.test_batch_publisher import records
 
 pytestmark = pytest.mark.system
 
@@ -64,15 +63,6 @@ async def test_a_quota_delays_acknowledgements_and_is_no_outage(cluster, start, 
 
     assert max(waits) > STALLED_SECONDS, "the quota has not applied"
     assert (failures, fatal) == (set(), [])
-    assert await asyncio.to_thread(stored_payloads, cluster, b"plant/1") == payloads
+    stored = await asyncio.to_thread(records, cluster, cluster.topics.publishes)
+    assert [record.value() for record in stored if record.key() == b"plant/1"] == payloads
     assert "quota" in caplog.text
-
-
-def stored_payloads(cluster, key):
-    topic, reader = cluster.topics.publishes, RangeReader(cluster.kafka)
-    return [
-        record.value()
-        for partition, end in first_ends(cluster.kafka, topic, partitions=3).items()
-        for record in reader.records(topic, partition, 0, end)
-        if record.key() == key
-    ]

@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 from typing import Any
 
 import pytest
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient
 
 from admin.stack.gateway import MqttAddress
@@ -17,15 +17,15 @@ from edge.mqtt.properties import Properties
 from sluicemq.contracts import session_record
 from sluicemq.contracts.application_progress import Progress
 from sluicemq.contracts.cluster_settings import APPLICATION_CLIENTS, RecordedSetting
-from sluicemq.contracts.partitioner import partition_of
 from sluicemq.kafka_io.agreement import Agreement
 from sluicemq.kafka_io.settings_log import SettingsLog
 from sluicemq.kafka_io.topics import delete_records
+from tests.coordinator.publishing.test_batch_publisher import records
 from tests.edge.gateway.delivery.devices.client import message_headers
 from tests.edge.mqtt.test_reading import read_all
 from tests.live.peers import eventually
 from tests.live.raw import Raw, raw_connection
-from tests.nodes import PARTITIONS, Cluster, SharedGateways, Starting
+from tests.nodes import Cluster, SharedGateways, Starting
 
 pytestmark = [pytest.mark.system, pytest.mark.simulated]
 
@@ -259,21 +259,7 @@ async def gone(cluster: Cluster, client_id: str) -> None:
 
 async def stored(cluster: Cluster, client_id: str, key: bytes | None = None) -> object:
     """The last record of `tbmq.client.session` under a key."""
-
-    def read() -> object:
-        consumer = Consumer(
-            {"bootstrap.servers": cluster.kafka, "group.id": "t", "enable.partition.eof": True}
-        )
-        partition = partition_of(client_id.encode(), PARTITIONS)
-        consumer.assign([TopicPartition(cluster.topics.sessions, partition, 0)])
-        found: object = None
-        try:
-            while (message := consumer.poll(10)) is not None and message.error() is None:
-                wanted = key or session_record.session_key(client_id)
-                if message.key() == wanted and (value := message.value()) is not None:
-                    found = session_record.decode(wanted, value)
-        finally:
-            consumer.close()
-        return found
-
-    return await asyncio.to_thread(read)
+    wanted = key or session_record.session_key(client_id)
+    found = await asyncio.to_thread(records, cluster, cluster.topics.sessions)
+    values = [record.value() for record in found if record.key() == wanted and record.value() is not None]
+    return session_record.decode(wanted, values[-1])
