@@ -1,15 +1,12 @@
-"""Measures a JVM's heap, its metaspace and its resident memory over time, and counts a Kafka broker's requests."""
+"""Measures a JVM's heap and metaspace, and counts a Kafka broker's requests."""
 
 import re
 import shutil
 import subprocess
-import threading
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-
-import psutil
 
 from admin.stack.java import find_java
 
@@ -82,39 +79,3 @@ def _jcmd(pid: int, command: str) -> str | None:
 def live_bytes(said: str) -> int:
     """The used bytes of both generations, from the output of `jcmd PID GC.heap_info`."""
     return 1024 * sum(map(int, _GENERATION.findall(said)))
-
-
-class SizeWatch(threading.Thread):
-    """Samples a process's memory until the block ends."""
-
-    def __init__(self, look: Callable[[int], int | None], pid: int, seconds_between: float) -> None:
-        """Watch a process.
-
-        Args:
-            look: Reads the size; a result of None is skipped.
-            pid: The process.
-            seconds_between: The sampling interval.
-        """
-        super().__init__(daemon=True)
-        self._look, self._pid, self._seconds_between = look, pid, seconds_between
-        self._over = threading.Event()
-        self.sizes: list[int] = []
-        """The samples in bytes, oldest first."""
-
-    def run(self) -> None:
-        """Sample until stopped."""
-        while not self._over.wait(self._seconds_between):
-            try:
-                size = self._look(self._pid)
-            except psutil.NoSuchProcess, subprocess.CalledProcessError:
-                return
-            if size is not None:
-                self.sizes.append(size)
-
-    def __enter__(self) -> SizeWatch:
-        self.start()
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self._over.set()
-        self.join()

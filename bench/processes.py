@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
-from pathlib import Path
 
 import psutil
 
@@ -68,15 +67,6 @@ def tree_resident_bytes(pid: int) -> int:
             with suppress(psutil.NoSuchProcess):
                 size += resident_bytes(member)
     return size
-
-
-def thread_names(pid: int) -> list[str]:
-    """The names of a process's threads, as Linux has them."""
-    names = []
-    for task in Path(f"/proc/{pid}/task").iterdir():
-        with suppress(FileNotFoundError, ProcessLookupError):  # it has ended meanwhile
-            names.append((task / "comm").read_text().strip())
-    return names
 
 
 def tree(pid: int) -> list[int]:

@@ -24,8 +24,6 @@ _KEEP_ALIVE = 10
 class Stall:
     """The effects of one stall."""
 
-    connects: list[float]
-    """At the other gateways."""
     disconnected: int
     """The lost connections of the site's publisher and subscriber."""
     messages: int
@@ -60,19 +58,18 @@ async def puback_times(gateway: MqttAddress, count: int) -> list[float]:
     return times
 
 
-async def stall(relay: KafkaRelay, site: MqttAddress, others: Sequence[MqttAddress], seconds: float) -> Stall:
-    """Stall the link while QoS 1 messages flow both ways and clients connect elsewhere."""
+async def stall(relay: KafkaRelay, site: MqttAddress, other: MqttAddress, seconds: float) -> Stall:
+    """Stall the link while QoS 1 messages flow both ways."""
     count = int(seconds / _INTERVAL)
-    up, down = await _Flow.open(site, others[0], count), await _Flow.open(others[0], site, count)
+    up, down = await _Flow.open(site, other, count), await _Flow.open(other, site, count)
     with relay.stalled():
-        connects = asyncio.create_task(connect_times(others, seconds))
         await asyncio.gather(up.publish(), down.publish())
     await asyncio.gather(up.settle(), down.settle())
     disconnected = up.publisher.ended.done() + down.subscriber.ended.done()
     for flow in (up, down):
         flow.publisher.drop()
         flow.subscriber.drop()
-    return Stall(await connects, disconnected, 2 * count, len(up.missing) + len(down.missing))
+    return Stall(disconnected, 2 * count, len(up.missing) + len(down.missing))
 
 
 @dataclass(frozen=True)

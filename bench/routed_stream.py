@@ -1,11 +1,11 @@
 """A stream of messages through the router alone, without gateways: written into Kafka, read from a node's downlink."""
 
+import itertools
 import struct
 import threading
 import time
 from types import TracebackType
 
-from bench.statistics import Sample
 from sluicemq.contracts import probe_record
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.publish_record import PublishRecord, encode_headers
@@ -22,7 +22,7 @@ _PAYLOAD = 256
 
 
 class RoutedStream:
-    """Sends messages at a steady rate within its block, and times both ends with one clock."""
+    """Sends messages at a steady rate within its block, and notes when the router begins to route them."""
 
     def __init__(self, bootstrap: str, topics: KafkaTopics, node: str, rate: float = 100.0) -> None:
         """Prepare; messages are routed to `node` if it is subscribed to `FILTER`.
@@ -41,10 +41,6 @@ class RoutedStream:
         self._over = threading.Event()
         self._first = threading.Event()
         self._threads = [threading.Thread(target=run, daemon=True) for run in (self._publish, self._read)]
-        self.sent: list[float] = []
-        """When each message was written, on the monotonic clock."""
-        self.arrived: dict[int, float] = {}
-        """When it was read first, by its number."""
         self.answered: dict[int, float] = {}
         """When a generation of the router first answered a probe, by its number."""
 
@@ -66,20 +62,14 @@ class RoutedStream:
         if not self._first.wait(seconds):
             raise RuntimeError(f"the router routed nothing within {seconds:.0f} s")
 
-    def samples(self) -> list[Sample]:
-        """All that have arrived so far."""
-        return [
-            Sample(self.sent[number], at - self.sent[number]) for number, at in list(self.arrived.items())
-        ]
-
     def _publish(self) -> None:
         headers = encode_headers(PublishRecord("", b"", "bench", "bench", 1))
         padding = bytes(_PAYLOAD - _STAMP.size)
         began_at = time.monotonic()
-        while not self._over.wait(max(0.0, began_at + len(self.sent) / self._rate - time.monotonic())):
-            number = len(self.sent)
+        for number in itertools.count():
+            if self._over.wait(max(0.0, began_at + number / self._rate - time.monotonic())):
+                break
             key, payload = f"bench/stream/{number % TOPICS}", _STAMP.pack(self._mark, number) + padding
-            self.sent.append(time.monotonic())
             self._producer.produce(self._topics.publishes, payload, key.encode(), headers=list(headers))
             self._producer.poll(0)
         self._producer.flush(30)
@@ -94,7 +84,6 @@ class RoutedStream:
                 answer = probe_record.decode_answer(headers)  # type: ignore[arg-type] # invariance only
                 self.answered.setdefault(answer.generation, now)
                 continue
-            mark, number = _STAMP.unpack_from(message.value() or b"")
+            mark, _ = _STAMP.unpack_from(message.value() or b"")
             if mark == self._mark:  # skip leftovers of an earlier stream
-                self.arrived.setdefault(number, now)
                 self._first.set()

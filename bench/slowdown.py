@@ -19,7 +19,7 @@ CONNECT_INTERVAL = 3
 """Seconds between two new clients. A message is published every second."""
 CONNECT_TIMEOUT = 60.0
 _KEEP_ALIVE = 600  # longer than a run, so that only the gateway can end a connection
-_NORMAL = 2.0  # seconds; a CONNECT or a delivery that takes longer is not normal
+_NORMAL = 2.0  # seconds; a delivery that takes longer is not normal
 
 
 @dataclass
@@ -61,14 +61,6 @@ class Observations:
     def granted(self, first: int, within: float) -> int:
         """How many of the first so many CONNECTs were granted in time."""
         return sum(attempt.took is not None and attempt.took < within for attempt in self.attempts[:first])
-
-    def connects_normal_after(self, end: float) -> float:
-        """From `end` until the last slow CONNECT was over. One that failed counts as lasting the whole timeout."""
-        lasted = (
-            (attempt.at, CONNECT_TIMEOUT if attempt.took is None else attempt.took)
-            for attempt in self.attempts
-        )
-        return max([end, *(at + took for at, took in lasted if took > _NORMAL)]) - end
 
     def deliveries_normal_after(self, end: float) -> float:
         """From `end` until the last slow delivery."""

@@ -14,8 +14,8 @@ from pyspark.sql import DataFrame
 import sluicemq.spark as mqtt
 from sluicemq.contracts.kafka_topics import KafkaTopics
 
-PLAIN, PLAIN_WITH_HEADERS = "plain Kafka read", "plain Kafka read with headers"
-BASIC, LEVELS, ALL = "topic, payload and time", "a + filter with a named level", "all columns"
+PLAIN_WITH_HEADERS = "plain Kafka read with headers"
+BASIC, ALL = "topic, payload and time", "all columns"
 
 
 def timed(frame: DataFrame) -> float:
@@ -31,12 +31,9 @@ def main(bootstrap: str, output: str, rounds: str, prefix: str) -> None:
     spark.sparkContext.setLogLevel("ERROR")
     source = {"kafka.bootstrap.servers": bootstrap, "subscribe": KafkaTopics(prefix).publishes}
     messages = mqtt.read(spark, kafka=bootstrap, topic_prefix=prefix)
-    named = mqtt.read(spark, "fleet/+device/state", kafka=bootstrap, topic_prefix=prefix)
     reads = {
-        PLAIN: spark.read.format("kafka").options(**source).load(),
         PLAIN_WITH_HEADERS: spark.read.format("kafka").options(**source, includeHeaders="true").load(),
         BASIC: messages.select("topic", "payload", "event_time"),
-        LEVELS: named.select("device", "payload", "event_time"),
         ALL: messages,
     }
     seconds = [{name: timed(frame) for name, frame in reads.items()} for _ in range(int(rounds) + 1)]

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
+from statistics import median
 
 from bench.brokers import HIVEMQ, MOSQUITTO, NATS, OURS, Broker, hivemq, mosquitto, nats
 from bench.delivery_stack import GATEWAY_SETTINGS, TRICKLE, deliver, warm_up
@@ -11,7 +12,6 @@ from bench.figures import Figure, Result, Rounds, at_least, at_most
 from bench.load.deliveries import DeliveriesLoad
 from bench.load.process import Measured
 from bench.stacks import extra_gateways
-from bench.statistics import median
 
 
 @dataclass(frozen=True)
@@ -45,8 +45,7 @@ def measure_delivered(environment: Environment) -> Result:
         shared = environment.delivery_stack()
         ours = shared.broker
         comparison.saturate(ours, _Saturation("clean sessions", "clean", 0.75))
-        rounds = comparison.saturate(ours, _Saturation("persistent sessions", "persistent", 0.45, peers=both))
-        result.figures += storage_figures(rounds, shared.stack.mqtt[-1].node)
+        comparison.saturate(ours, _Saturation("persistent sessions", "persistent", 0.45, peers=both))
         comparison.saturate(ours, _Saturation("shared subscription", "shared", 0.45))
         comparison.saturate(ours, _Saturation("persistent QoS 2", "persistent", qos=2))
         clean = comparison.trickle(ours, _Trickle("clean", "clean", 3.5, 15, 0.3))
@@ -83,18 +82,6 @@ def measure_delivered_edges(environment: Environment) -> Result:
     return result
 
 
-def storage_figures(rounds: Mapping[str, Sequence[Measured]], delivering: str) -> list[Figure]:
-    """What persistence costs: the rate against NATS, and the sink's CPU against that of the node `delivering`."""
-    rate = median(_rates(rounds[OURS])) / median(_rates(rounds[NATS])) if NATS in rounds else None
-    # Sums, because the sink works in batches, which fall unevenly into rounds.
-    sink, gateway = (sum(run["cpu"][name] for run in rounds[OURS]) for name in ("sink", delivering))
-    note = "" if NATS in rounds else "nats-server is not installed"
-    return [
-        Figure("persistent sessions against NATS with JetStream", rate, "×", at_least(1.0), note=note),
-        Figure("the sink's CPU against the delivering gateway's", sink / gateway, "×", at_most(0.25)),
-    ]
-
-
 def _rates(rounds: Sequence[Measured]) -> list[float]:
     return [run["messages"] / run["seconds"] for run in rounds]
 
@@ -127,8 +114,7 @@ class _Comparison:
         self._environment, self._result, self._peers = environment, result, peers
         self._in_every_case = (HIVEMQ,) if HIVEMQ in peers else ()
 
-    def saturate(self, ours: Broker, case: _Saturation) -> dict[str, list[Measured]]:
-        """Returns each broker's rounds."""
+    def saturate(self, ours: Broker, case: _Saturation) -> None:
         self._environment.notify(case.name)
         shape = {
             "pattern": case.pattern,
@@ -153,7 +139,6 @@ class _Comparison:
         goal = at_least(case.goal * medians[MOSQUITTO]) if case.goal and MOSQUITTO in medians else None
         peers = {peer: medians.get(peer) for peer in (*case.peers, *self._in_every_case)}
         self._result.figures.append(Figure(case.name, medians[OURS], "msg/s", goal, peers, note, rates))
-        return rounds
 
     def trickle(self, ours: Broker, case: _Trickle) -> dict[str, float]:
         """Returns our `p50` and `p99` in ms, and `CPU` in cores."""

@@ -7,6 +7,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from itertools import product
 from pathlib import Path
+from statistics import median
 from typing import Any
 
 import psutil
@@ -20,7 +21,6 @@ from bench.load.calls import calls, lone_connects, lone_subscribes
 from bench.load.deliveries import DeliveriesLoad, Requests, measure
 from bench.load.process import Measured
 from bench.processes import name_of
-from bench.statistics import median
 from bench.up import python_of, running_up
 
 _WARM_UP_SECONDS = 15.0  # for each load

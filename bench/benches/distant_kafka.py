@@ -36,9 +36,7 @@ def measure_distant_kafka(environment: Environment) -> Result:
         )
     result.figures = [
         Figure("clean, p50", clean["p50"] * 1e3, "ms"),
-        Figure("clean, p99", clean["p99"] * 1e3, "ms"),
         Figure("shared, p50", shared["p50"] * 1e3, "ms", at_most(2 * clean["p50"] * 1e3)),
-        Figure("shared, p99", shared["p99"] * 1e3, "ms"),
         Figure("lost or duplicated", abs(clean["missing"]) + abs(shared["missing"]), "", at_most(0)),
     ]
     result.details = {"clean": clean, "shared": shared}

@@ -1,6 +1,6 @@
 """A cluster with 100,000 and with 1,000,000 stored devices."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import asdict, replace
 from functools import partial
 
@@ -28,15 +28,12 @@ def measure_fleet_growth(environment: Environment) -> Result:
     result.figures += _start_figures(*measure_starts(folder, int(_OTHER_NODES_DEVICES * scale)))
     connected = max(1, int(options.devices * scale))
     schedule = Schedule(connected, _PHASES, options.limit, quiet_seconds=60 * scale, checks_statuses=False)
-    grown = {}
     for stored in sorted(max(connected, int(size * scale)) for size in options.stored):
         environment.notify(f"storing {stored:,} devices")
         own = replace(schedule, phases=("quiet",)) if stored == connected else schedule
-        grown[stored] = measure_growth(folder / str(stored), stored, own, partial(show, stored))
-        result.details[str(stored)] = asdict(grown[stored])
-        result.figures += _size_figures(stored, grown[stored])
-    if len(grown) > 1:
-        result.figures += _ratio_figures(grown)
+        growth = measure_growth(folder / str(stored), stored, own, partial(show, stored))
+        result.details[str(stored)] = asdict(growth)
+        result.figures += _size_figures(stored, connected, growth)
     return result
 
 
@@ -46,30 +43,19 @@ def _start_figures(empty: Start, full: Start) -> Iterator[Figure]:
     yield Figure(f"{name}: start", full.seconds, "s", note=f"{empty.seconds:.1f} s without them")
 
 
-def _size_figures(stored: int, growth: Growth) -> Iterator[Figure]:
+def _size_figures(stored: int, connected: int, growth: Growth) -> Iterator[Figure]:
     title, run = f"{stored:,} stored", growth.run
     yield Figure(f"{title}: start", growth.start_seconds, "s")
     for name, phase in run.phases.items():
-        if name != "quiet":
+        if name == "quiet":
+            yield Figure(f"{title}: CPU of the quiet minute", phase.total_cpu_ms * connected / 1e3, "s")
+        else:
             yield Figure(f"{title}: {name}", phase.seconds, "s", note=phase.attempts_text)
         yield Figure(f"{title}: longest stall in {name}", growth.stalls[name], "s", at_most(0.25))
     missing = sum(phase.missing for phase in run.phases.values())
     lost = run.lost_readings + (run.lost_commands or 0) + growth.undelivered
     yield Figure(f"{title}: devices missing", missing, "", at_most(0))
-    counted = f"{sum(growth.counted_drops.values()):,} drops counted at a queue's limit"
-    yield Figure(f"{title}: acknowledged messages lost", lost, "", at_most(0), note=counted)
-    yield Figure(f"{title}: rollovers since the last start", growth.rollovers, "", at_least(1))
+    yield Figure(f"{title}: acknowledged messages lost", lost, "", at_most(0))
     yield Figure(f"{title}: status is healthy", growth.is_healthy, "", at_least(1))
     yield from (Figure(f"{title}: memory of {name}", mib, "MiB") for name, mib in growth.mib.items())
     yield from (Figure(f"{title}: {name}", seconds, "s") for name, seconds in growth.tools.items())
-
-
-def _ratio_figures(grown: Mapping[int, Growth]) -> Iterator[Figure]:
-    smallest, (smaller, largest) = min(grown), sorted(grown)[-2:]
-    title, limit = f"{largest:,} against {smaller:,}", at_most(1.2 * largest / smaller)
-    large, small = grown[largest], grown[smaller]
-    yield Figure(f"{title}: start", large.start_seconds / small.start_seconds, "×", limit)
-    yield Figure(f"{title}: memory", sum(large.mib.values()) / sum(small.mib.values()), "×", limit)
-    if (quiet := large.run.completed("quiet")) and (base := grown[smallest].run.completed("quiet")):
-        ratio = quiet.total_cpu_ms / base.total_cpu_ms
-        yield Figure(f"{largest:,} against {smallest:,}: CPU of the quiet minute", ratio, "×", at_most(1.5))

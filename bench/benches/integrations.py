@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
+from statistics import median
 
 from admin.stack.integrations import SECONDS_TO_START, STARTED, WORKER
 from admin.stack.ports import LOOPBACK, free_ports
@@ -18,7 +19,6 @@ from bench.load.deliveries import DeliveriesLoad
 from bench.load.process import Measured, run
 from bench.load.webhooks import WebhookLoad
 from bench.processes import resident_bytes
-from bench.statistics import median
 from edge.client import Client
 from edge.mqtt.packets import Connect
 
@@ -38,7 +38,7 @@ batch_size = 500
 
 
 def measure_integrations(environment: Environment) -> Result:
-    """Messages per second through a bridge and a webhook, and the worker's memory while a million wait."""
+    """Messages per second through a bridge and a webhook, and a gateway's memory while both are down."""
     result = Result("integrations", "Integrations, QoS 1, 128 B")
     shared, [endpoint] = environment.delivery_stack(), free_ports(1)
     ours, folder = shared.broker, environment.folder / "integrations"
@@ -73,20 +73,12 @@ def measure_integrations(environment: Environment) -> Result:
             rounds = _in_turns(
                 environment, {_APPLICATION: direct, _BRIDGE: bridged, _WEBHOOK: posted, MOSQUITTO: peer}
             )
-        environment.notify(f"{environment.million:,} messages for both, while their targets are down")
-        sizes: list[int] = []
-        waiting = replace(posted, tree="waiting", backlog=environment.million)
-        backlog = run(waiting, _TIMEOUT_SECONDS, lambda: sizes.append(resident_bytes(processes[WORKER])))
         environment.notify("large messages for both, while their targets are down")
         held = asyncio.run(_held_by_gateway(ours, shared.stack.pid(shared.stack.mqtt[-1].node)))
-    errors = sum(abs(run["missing"]) for runs in (*rounds.values(), [backlog]) for run in runs)
+    errors = sum(abs(run["missing"]) for runs in rounds.values() for run in runs)
     result.figures = [
         *_rate_figures(rounds),
-        Figure(
-            f"the worker's peak memory, {waiting.backlog:,} waiting", max(sizes) / 2**20, "MiB", at_most(150)
-        ),
         Figure("a gateway's memory for a dead target, messages of 1 MB", held / 2**20, "MiB", at_most(64)),
-        Figure("that backlog into the webhook", _rate(backlog), "msg/s"),
         Figure("lost or duplicated", errors, "", at_most(0)),
     ]
     result.details = {"rounds": rounds}

@@ -7,6 +7,7 @@ import time
 from collections import defaultdict
 from contextlib import AsyncExitStack
 from dataclasses import asdict, dataclass
+from statistics import median
 
 import uvloop
 
@@ -20,7 +21,7 @@ from bench.load.process import ROOT
 from bench.processes import tree_cpu_seconds
 from bench.router_metrics import router_metrics
 from bench.stacks import PARTITIONS
-from bench.statistics import median, percentile
+from bench.statistics import percentile
 from edge.client import Client
 from edge.mqtt.packets import Connect, Publish, Subscription
 from edge.mqtt.protocol import ProtocolVersion

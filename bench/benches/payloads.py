@@ -3,6 +3,7 @@
 import json
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
+from statistics import median
 
 from admin.stack.kafka import running_kafka
 from bench.devices import Message, SparkplugNode, lorawan_uplink, opc_ua_message
@@ -10,7 +11,6 @@ from bench.environment import Environment
 from bench.figures import Figure, Result, at_most
 from bench.payloads_job import CASES, OTHER_CASE, PEER, QUOTED, SPARKPLUG
 from bench.spark_jobs import KeyedMessage, run_job, write_backlog
-from bench.statistics import median
 
 _GOAL = 2
 """The most time, as a multiple of the peer's."""

@@ -18,12 +18,12 @@ from bench.figures import Figure, Result, at_most
 from bench.load.connections import allow_files
 from bench.load.fleet import FleetLoad
 from bench.load.process import LoadError, Measured, run
-from bench.processes import CpuMeter, resident_bytes
+from bench.processes import resident_bytes
 from bench.statistics import percentile
 
 _CLIENTS = 100_000
 _GATEWAYS = 7  # so that the survivors stay below a limit of 20,000 open files per process
-_IDLE_SECONDS = 20.0
+_IDLE_SECONDS = 40.0
 _TIMEOUT_SECONDS = 600.0
 _PEER = "mosquitto"
 
@@ -69,16 +69,11 @@ def measure_reconnect(environment: Environment) -> Result:
         environment.notify(f"connecting {total:,} clients")
         with _connected(environment.folder, [address.port for address in stack.mqtt], each) as fleets:
             time.sleep(_IDLE_SECONDS * environment.scale)  # the last connects' records are still being read
-            meter = CpuMeter(gateways)
-            time.sleep(_IDLE_SECONDS * environment.scale)
-            cores = sum(meter.seconds().values()) / (_IDLE_SECONDS * environment.scale)
             kib = (sum(map(resident_bytes, gateways.values())) - before) / total / 1024
             environment.notify("killing a gateway")
-            meter = CpuMeter({name: stack.pid(name) for name in stack.supervisor.names})
             killed_at = time.monotonic()
             stack.supervisor.signal(stack.mqtt[0].node, signal.SIGKILL)
             fleets.wait_until(fleets.loads[0].connected_file(2).exists)
-            cpu = meter.seconds()
     found = [result.result() for result in fleets.results]
     outages = [at - killed_at for at in found[0]["reconnected_at"]]
     failed = f"{sum(generator['failed_attempts'] for generator in found):,} attempts failed in the whole run"
@@ -87,7 +82,6 @@ def measure_reconnect(environment: Environment) -> Result:
     result.figures = [
         Figure("connects", fleets.connect_rate(), "clients/s", None, {_PEER: peer_rate}, alone),
         Figure("memory per connection, all gateways", kib, "KiB", None, {_PEER: peer_kib}),
-        Figure("idle CPU, all gateways", cores, "cores"),
         Figure(f"kill -9 until the first of {each:,} clients reconnects", min(outages), "s"),
         Figure("the same, p50", percentile(outages, 50), "s"),
         Figure("the same, the last client", max(outages), "s", note=failed),
@@ -95,10 +89,6 @@ def measure_reconnect(environment: Environment) -> Result:
             "other disconnects", sum(generator["disconnects"] for generator in found) - each, "", at_most(0)
         ),
     ]
-    result.details = {
-        "CPU seconds until all had reconnected": cpu,
-        "CPU seconds of the generators; the first reconnects": [generator["cpu"] for generator in found],
-    }
     return result
 
 

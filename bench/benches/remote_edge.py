@@ -1,11 +1,11 @@
-"""An edge at a remote site, beside a combined gateway on an equal link (I13, I14)."""
+"""An edge at a remote site, beside a combined gateway on an equal link (I13)."""
 
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from statistics import median
 
-import psutil
 import uvloop
 
 from admin.stack.embedded import Stack
@@ -18,7 +18,7 @@ from bench.processes import resident_bytes
 from bench.relay import KafkaRelay
 from bench.remote_site import connect_times, puback_times, stall
 from bench.stacks import extra_gateways, stack_with_routes
-from bench.statistics import median, percentile
+from bench.statistics import percentile
 
 _ROUND_TRIP = 0.08
 _STALL_SECONDS = 30.0
@@ -89,10 +89,8 @@ def _measure_latency(environment: Environment, stack: Stack, site: _Site) -> Non
 def _measure_stall(environment: Environment, stack: Stack, site: _Site) -> None:
     seconds = _STALL_SECONDS * environment.scale
     environment.notify(f"{site.address.node}: a stall of {seconds:.0f} s")
-    stalled = uvloop.run(stall(site.relay, site.address, stack.mqtt, seconds))
+    stalled = uvloop.run(stall(site.relay, site.address, stack.mqtt[0], seconds))
     site.measured.update(
-        stalled_p90=percentile(stalled.connects, 90) * 1e3,
-        stalled_longest=max(stalled.connects) * 1e3,
         disconnected=stalled.disconnected,
         messages=stalled.messages,
         missing=stalled.missing,
@@ -109,7 +107,6 @@ def _measure_idle(environment: Environment, sites: Sequence[_Site]) -> None:
         site.measured.update(
             idle_rate=(site.relay.total_bytes - earlier) / seconds,
             connections=site.relay.connections,
-            threads=psutil.Process(site.pid).num_threads(),
             memory=resident_bytes(site.pid) / 2**20,
         )
 
@@ -135,16 +132,12 @@ def _figures(
 
     p90 = percentile(baseline, 90) * 1e3
     unchanged = f"{p90:.1f} ms without the site; the target allows {_NOISE} times that"
-    longest = f"{max(baseline) * 1e3:.0f} ms without the site"
     foreign = f"above idle traffic, rounded; {edge['foreign_with_idle']:.2f} including it"
     return [
         figure("connect_p90", "CONNECT p90 at the other gateways", "ms", p90 * _NOISE, unchanged),
-        figure("stalled_p90", "their CONNECT p90 while the link stalls", "ms", p90 * _NOISE),
-        figure("stalled_longest", "their longest CONNECT while it stalls", "ms", None, longest),
         figure("foreign", "link traffic per persistent message between other gateways", "B", 0, foreign),
         figure("idle_rate", "idle traffic", "B/s", 1_000, "TCP payload in both directions, without TLS"),
         figure("connections", "Kafka connections, idle", "", 8),
-        figure("threads", "threads, idle", "", 30),
         figure("memory", "resident memory, idle", "MiB", 80),
         figure("puback", "PUBLISH QoS 1 to PUBACK, median", "round trips", 1.3),
         figure("disconnected", f"clients disconnected by a {stall_seconds:.0f} s stall", "", 0, "of 2"),

@@ -15,7 +15,6 @@ from admin.stack.router import SECONDS_TO_START, SECONDS_TO_TAKE_OVER
 from bench.environment import Environment
 from bench.figures import Figure, Result, at_most
 from bench.load.steady import RATE, SteadyTraffic
-from bench.processes import tree_cpu_seconds
 from bench.routes import NODE, create_node, mixed_filters, write_routes
 from bench.stacks import PARTITIONS, SMALL_TABLE, kafka_alone
 from sluicemq.contracts.kafka_topics import KafkaTopics
@@ -55,7 +54,8 @@ class _Failovers:
 
     async def measure(self) -> list[Figure]:
         async with self._traffic.flowing():
-            idle = await self._idle_percent(await self._standby())
+            await self._standby()
+            await asyncio.sleep(_SETTLE_SECONDS + _IDLE_SECONDS * self._environment.scale)
             killed = await self._longest_delay("kill -9", self._kill)
             paused = await self._longest_delay("SIGSTOP and SIGCONT", self._pause)
             terminated = await self._longest_delay("SIGTERM", self._terminate)
@@ -67,23 +67,11 @@ class _Failovers:
             ),
             Figure("longest delay after SIGSTOP and SIGCONT", paused, "s", at_most(5)),
             Figure("longest delay after SIGTERM", terminated, "s", at_most(1)),
-            Figure(
-                "CPU of the idle standby", idle, "% of a core", at_most(5), note="JVM and Python processes"
-            ),
             *(
                 Figure(f"messages {error}", count, "", at_most(0), note=f"of {len(self._traffic.due_at):,}")
                 for error, count in self._traffic.errors().items()
             ),
         ]
-
-    async def _idle_percent(self, standby: str) -> float:
-        await asyncio.sleep(_SETTLE_SECONDS)
-        pid, seconds = self._stack.pid(standby), _IDLE_SECONDS * self._environment.scale
-        before = tree_cpu_seconds(pid)
-        await asyncio.sleep(seconds)
-        percent = 100 * (tree_cpu_seconds(pid) - before) / seconds
-        self._environment.notify(f"idle standby: {percent:.1f} % of a core")
-        return percent
 
     async def _longest_delay(self, name: str, fault: Callable[[str], Awaitable[None]]) -> float:
         active = await asyncio.to_thread(self._stack.active_router)

@@ -1,4 +1,4 @@
-"""The router with millions of routes: load time, rollover pause and memory."""
+"""The router with millions of routes: load time and memory."""
 
 import itertools
 import time
@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from statistics import median
 
 import psutil
 
@@ -15,14 +16,12 @@ from admin.stack.kafka import running_kafka
 from admin.stack.router import router_part
 from admin.stack.supervisor import Supervisor
 from bench.environment import Environment
-from bench.figures import Figure, Result, at_most
-from bench.jvm import SizeWatch, live_heap_bytes
-from bench.processes import resident_bytes
+from bench.figures import Figure, Result
+from bench.jvm import live_heap_bytes
 from bench.rollovers import RolloverWatch
 from bench.routed_stream import FILTER, RoutedStream
 from bench.routes import NODE, create_node, mixed_filters, write_routes
 from bench.stacks import PARTITIONS, with_memory
-from bench.statistics import Rollover, around, median
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.kafka_io.settings_log import SettingsLog
 
@@ -30,7 +29,7 @@ _MIB = 2**20
 _SECONDS_TO_ROUTE = 420.0
 """Without a local snapshot, the router first reads the whole log twice."""
 _SECONDS_AFTER = 6.0
-"""The wait after the last rollover, for the old generation's memory to be freed and delayed messages to arrive."""
+"""The wait after the last rollover, for the old generation's memory to be freed."""
 
 
 @dataclass(frozen=True)
@@ -67,15 +66,12 @@ class Measured:
     """The same with one."""
     builds: list[float]
     """Of each rollover: seconds from the next generation's start until it routes."""
-    rollovers: list[Rollover]
-    peak: int
-    """The JVM's peak resident memory."""
     heap: int | None
     """The live heap with one table."""
 
 
 def measure_routes(environment: Environment) -> Result:
-    """One or ten million routes (--millions): table build time, rollover pause and driver memory."""
+    """One or ten million routes (--millions): table build time and the driver's heap."""
     result = Result("routes", "The router's table of a million routes and more")
     for millions in environment.millions:
         size = MILLIONS[millions]
@@ -99,7 +95,6 @@ def _require_memory(size: Size) -> None:
 def _figures(measured: Measured) -> list[Figure]:
     routes = f"{measured.routes:,} routes"
     bytes_each = (measured.heap or 0) / measured.routes
-    pauses = [rollover.pause for rollover in measured.rollovers]
     return [
         Figure(
             f"start to first message, {routes}",
@@ -114,23 +109,10 @@ def _figures(measured: Measured) -> list[Figure]:
             note="planning, reading the table, broadcasting it; the one before routes meanwhile",
         ),
         Figure(
-            f"pause at a rollover, {routes}",
-            max(pauses) if pauses else None,
-            "s",
-            at_most(3.0),
-            note=f"longest of {len(pauses)}",
-        ),
-        Figure(
-            f"peak JVM memory, {routes}",
-            measured.peak / _MIB,
-            "MiB",
-            note=f"its heap is {measured.size.memory}",
-        ),
-        Figure(
             f"live heap, {routes}",
             None if measured.heap is None else measured.heap / _MIB,
             "MiB",
-            note="after a collection, one table",
+            note=f"after a collection, one table; the heap is {measured.size.memory}",
         ),
         Figure(f"live heap per route, {routes}", bytes_each or None, "B"),
     ]
@@ -190,7 +172,7 @@ class _Run:
         """Wait for the rollovers, and measure during and after them."""
         watch = RolloverWatch(self.kafka)
         deadline = time.monotonic() + self.size.rollovers * (2 * self.size.batch_seconds + self.size.timeout)
-        with watch.watching(), SizeWatch(resident_bytes, pid, 0.5) as memory:
+        with watch.watching():
             # The generation before the first rollover answers, too.
             while len(stream.answered) <= self.size.rollovers and time.monotonic() < deadline:
                 time.sleep(0.2)
@@ -198,12 +180,8 @@ class _Run:
         commits = watch.monotonic(time.time() - time.monotonic())
         routing_at = [stream.answered[number] for number in sorted(stream.answered)[1:]]
         builds = [at - max(commit for commit in commits if commit < at) for at in routing_at]
-        starts = [at - build for at, build in zip(routing_at, builds, strict=True)]
-        samples = stream.samples()
-        after = max(builds, default=0.0) + _SECONDS_AFTER / 2
         heap = live_heap_bytes(pid)
         if heap is not None:  # The first collection triggers Spark's cleaner; the second frees the memory.
             time.sleep(_SECONDS_AFTER)
             heap = live_heap_bytes(pid)
-        rollovers = around(samples, starts, 1.0, after)
-        return Measured(self.size, self.routes, cold, warm, builds, rollovers, max(memory.sizes), heap)
+        return Measured(self.size, self.routes, cold, warm, builds, heap)

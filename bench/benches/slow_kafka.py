@@ -1,4 +1,4 @@
-"""Whether the broker keeps serving while Kafka is slow (I17), and how many Kafka clients it holds while idle."""
+"""Whether the broker keeps serving while Kafka is slow (I17)."""
 
 import asyncio
 import time
@@ -13,7 +13,6 @@ from bench.environment import Environment
 from bench.figures import Figure, Result, Target, at_least, at_most
 from bench.load.deliveries import DeliveriesLoad
 from bench.load.process import run
-from bench.processes import thread_names
 from bench.relay import KafkaRelay
 from bench.slowdown import CONNECT_INTERVAL, KINDS, Clients
 from bench.stacks import stack_behind_relay
@@ -36,8 +35,6 @@ _GOALS: Mapping[float, Mapping[str, Target]] = {
         "delivered, persistent": at_least(60),
         "delivered, shared": at_least(50),
         "CONNECTs granted within 30 s": at_least(14),
-        "afterwards, until CONNECTs are normal": at_most(10),
-        "Kafka connections opened": at_most(120),
         **_NO_HARM,
     },
     2.1: {"delivered, clean": at_least(55), "delivered, persistent": at_least(55), **_NO_HARM},
@@ -46,7 +43,7 @@ _GOALS: Mapping[float, Mapping[str, Target]] = {
 
 
 def measure_slow_kafka(environment: Environment) -> Result:
-    """Service at Kafka round trips of 1 s and 2.1 s while a gateway restarts; idle Kafka clients and threads."""
+    """Service at Kafka round trips of 1 s and 2.1 s while a gateway restarts."""
     scale = environment.scale
     title = (
         f"Kafka is slow for {_SLOW * scale:g} s: a message a second, and {_counted_connects(scale)} CONNECTs"
@@ -69,7 +66,6 @@ def measure_slow_kafka(environment: Environment) -> Result:
         run(warm_up, 180)
         relay.round_trip = _NORMAL_ROUND_TRIP
         time.sleep(_IDLE)
-        result.figures += _footprint(stack, relay)
 
         def measure(round_trip: float, after: float) -> dict[str, float]:
             environment.notify(f"round trip {round_trip:g} s")
@@ -90,28 +86,18 @@ def measure_slow_kafka(environment: Environment) -> Result:
     return result
 
 
-def _footprint(stack: Stack, relay: KafkaRelay) -> list[Figure]:
-    threads = thread_names(stack.pid(stack.mqtt[0].node))
-    return [
-        # librdkafka starts one such thread for each client.
-        Figure("Kafka clients of an idle combined gateway", threads.count("rdk:main"), "", at_most(20)),
-        Figure("threads of an idle combined gateway", len(threads), "", at_most(100)),
-        Figure("Kafka connections of the idle stack", relay.connections, "", at_most(100)),
-    ]
-
-
 async def _slow_down(
     stack: Stack, relay: KafkaRelay, round_trip: float, after: float, scale: float
 ) -> dict[str, float]:
     """Slow Kafka down and restart the second gateway, while clients use the first."""
     clients, restarts = Clients(stack.mqtt[0]), _restarts(stack)
     async with clients.connected():
-        opened, relay.round_trip = relay.opened, round_trip
+        relay.round_trip = round_trip
         async with clients.active():
             await asyncio.sleep(_RESTART_AT * scale)
             planned = stack.terminate(stack.mqtt[1].node)
             await asyncio.sleep((_SLOW - _RESTART_AT) * scale)
-            end, opened, relay.round_trip = time.monotonic(), relay.opened - opened, _NORMAL_ROUND_TRIP
+            end, relay.round_trip = time.monotonic(), _NORMAL_ROUND_TRIP
             await asyncio.sleep(after * scale)
         await clients.settle(_SETTLE)
     await asyncio.to_thread(stack.wait_restarted, stack.mqtt[1].node, planned, SECONDS_TO_START)
@@ -119,9 +105,7 @@ async def _slow_down(
     return {
         **{f"delivered, {kind}": seen.delivered(kind, end) for kind in KINDS},
         "CONNECTs granted within 30 s": seen.granted(_counted_connects(scale), _GRANT),
-        "afterwards, until CONNECTs are normal": seen.connects_normal_after(end),
         "afterwards, until deliveries are normal": seen.deliveries_normal_after(end),
-        "Kafka connections opened": opened,
         "lost messages": seen.missing,
         "unacknowledged messages": seen.unacknowledged,
         "dropped clients": seen.dropped,

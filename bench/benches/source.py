@@ -1,13 +1,13 @@
 """Reading MQTT messages as a DataFrame, beside Spark's plain Kafka read."""
 
 import os
+from statistics import median
 
 from admin.stack.kafka import running_kafka
 from bench.environment import Environment
 from bench.figures import Figure, Result, at_least
-from bench.source_job import ALL, BASIC, LEVELS, PLAIN, PLAIN_WITH_HEADERS
+from bench.source_job import ALL, BASIC, PLAIN_WITH_HEADERS
 from bench.spark_jobs import run_job, write_backlog
-from bench.statistics import median
 
 _PREFIX = "source"
 _DEVICES = 500
@@ -27,7 +27,7 @@ def measure_source(environment: Environment) -> Result:
         environment.notify("reading")
         result.details = run_job("source_job.py", folder, broker.bootstrap, environment.rounds, _PREFIX)
     rates = {name: messages / median(seconds) for name, seconds in result.details.items()}
-    peers = {name: rates[name] for name in (PLAIN_WITH_HEADERS, PLAIN)}
+    peers = {PLAIN_WITH_HEADERS: rates[PLAIN_WITH_HEADERS]}
     goal = at_least(_GOAL * rates[PLAIN_WITH_HEADERS])
-    result.figures = [Figure(name, rates[name], "msg/s", goal, peers) for name in (BASIC, LEVELS, ALL)]
+    result.figures = [Figure(name, rates[name], "msg/s", goal, peers) for name in (BASIC, ALL)]
     return result

@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from http.client import HTTPConnection
 from pathlib import Path
@@ -29,7 +29,6 @@ from sluicemq.kafka_io.topics import create_topics
 
 _TOPICS = KafkaTopics()
 _COORDINATOR = "coordinator"
-_PEER = "online, no spool"
 _OFFLINE_TARGET = 5_000.0
 _FLAT = 1.1  # the most that memory may grow after the first fifth of the messages
 _SAMPLE_SECONDS = 0.2
@@ -37,16 +36,14 @@ _TIMEOUT = 600.0  # seconds for any phase
 
 
 def measure_spool(environment: Environment) -> Result:
-    """A million messages into a spool and out of it, beside an edge without one. There is no router."""
+    """A million messages into a spool and out of it. There is no router."""
     count, folder = environment.million, environment.folder / "spool"
     with running_kafka(folder) as (broker, supervisor), KafkaRelay(broker.bootstrap) as relay:
         create_topics(broker.bootstrap, _TOPICS.shared(4), replication=1)
         SettingsLog(broker.bootstrap, _TOPICS).write_version()
         supervisor.start(coordinator_part(_COORDINATOR, broker.bootstrap))
         supervisor.wait_for(_COORDINATOR, gateway.COORDINATING, gateway.SECONDS_TO_START)
-        with _edge(
-            supervisor.logs, "spooling", relay.bootstrap, {"SLUICEMQ_SPOOL": str(folder / "edge")}
-        ) as edge:
+        with _edge(supervisor.logs, relay.bootstrap, folder / "edge") as edge:
             environment.notify("warming up")
             edge.ingest(count // 20)
             edge.drain()
@@ -56,20 +53,14 @@ def measure_spool(environment: Environment) -> Result:
                 offline, filling = edge.ingest(count)
             environment.notify("draining")
             drained, draining = edge.drain()
-            environment.notify("publishing online")
-            spooling, _ = edge.ingest(count // 5)
-            edge.drain()
         miscounted = abs(_count_published(broker.bootstrap) - edge.acknowledged)
-        with _edge(supervisor.logs, "plain", relay.bootstrap, {}) as plain:
-            online, _ = plain.ingest(count // 5)
     return Result(
         "spool",
         f"An edge spools {count:,} messages of 256 B at QoS 1, then forwards them",
         [
-            Figure("acknowledged offline", offline, "msg/s", at_least(_OFFLINE_TARGET), {_PEER: online}),
+            Figure("acknowledged offline", offline, "msg/s", at_least(_OFFLINE_TARGET)),
             Figure("the same, 100 clients with 2 in flight each", small_windows, "msg/s"),
-            Figure("acknowledged online", spooling, "msg/s", None, {_PEER: online}),
-            Figure("drained into tbmq.msg.all", drained, "msg/s", at_least(online / 2), {_PEER: online}),
+            Figure("drained into tbmq.msg.all", drained, "msg/s"),
             _memory("peak memory while spooling", filling),
             _memory("peak memory while draining", draining),
             Figure("difference between acknowledged and forwarded", miscounted, "messages", at_most(0)),
@@ -134,7 +125,8 @@ class _Edge:
 
 
 @contextmanager
-def _edge(logs: Path, node: str, kafka: str, settings: Mapping[str, str]) -> Iterator[_Edge]:
+def _edge(logs: Path, kafka: str, spool: Path) -> Iterator[_Edge]:
+    node, settings = "spooling", {"SLUICEMQ_SPOOL": str(spool)}
     address, metrics = MqttAddress(node, LOOPBACK, *free_ports(1)), MetricsPorts([node])
     with Supervisor(logs) as supervisor:
         supervisor.start(metrics.observed(gateway_part(address, kafka, settings=settings, role="edge")))

@@ -121,11 +121,6 @@ class StackBroker(FleetBroker):
         """SIGKILL it; the supervisor brings it back."""
         self.stack.kill("router")
 
-    def restart_nodes(self) -> None:
-        """SIGTERM each gateway, once the one before it is ready again."""
-        for address in self.stack.mqtt:
-            self.stack.wait_restarted(address.node, self.stack.terminate(address.node), _SECONDS_TO_RESTART)
-
     def _with_tls_port(self, part: Part) -> Part:
         if "--listen" not in part.command:
             return part

@@ -10,7 +10,7 @@ COMPARED_PHASES = ("arrival", "return")
 _TIMES_THE_PEER = 6.0
 _BYSTANDER_P99_SECONDS = 1.0
 _BACKEND_WAIT_SECONDS = 2.0
-_DISRUPTIONS = ("kill", "restart", "rolling")
+_DISRUPTIONS = ("kill", "restart")
 """These end connections, and interrupt the bystander's path."""
 FIRMWARE_PHASES = ("quiet", "chunks", "image", "queued-image")
 _IMAGE_MIB = 30

@@ -5,7 +5,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable
-from contextlib import closing, suppress
+from contextlib import closing
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -23,14 +23,8 @@ from bench.fleet.retrying import Retries
 from bench.fleet.stored import TOPICS, store_fleet
 from bench.fleet.waiting import until
 from bench.processes import resident_bytes, tree_resident_bytes
-from bench.router_metrics import router_metrics
-from sluicemq.contracts.state_record import SinkState
-from sluicemq.kafka_config.errors import KafkaIOError
-from sluicemq.kafka_io import KafkaException
-from sluicemq.kafka_io.settings_log import SettingsLog
 
 _SAMPLE = 200
-_DROPS_SECONDS = 5.0
 _LISTS: dict[str, tuple[str, dict[str, str | int | bool]]] = {
     "clients": ("/clients", {}),
     "clients by search": ("/clients", {"search": "fleet-1234"}),
@@ -53,10 +47,6 @@ class Growth:
     """By phase, the longest wait for a gateway's PINGRESP."""
     undelivered: int = 0
     """Commands to the sample of offline devices."""
-    counted_drops: dict[int, int] = field(default_factory=dict)
-    """At a queue's limit, by the start of each sink."""
-    rollovers: int = 0
-    """Since the router's last start."""
     is_healthy: bool = False
     """By `sluicemq status`, at the end."""
     status: str = ""
@@ -76,13 +66,7 @@ def measure_growth(folder: Path, stored: int, schedule: Schedule, on_line: Calla
         uvloop.run(_run(broker, stored, schedule, growth, on_line))
         for pid, name in broker.processes().items():
             growth.mib[name] = growth.mib.get(name, 0) + tree_resident_bytes(pid) / (1 << 20)
-        growth.rollovers = int(
-            router_metrics(broker.stack.metrics["router"])['rollovers_total{outcome="done"}']
-        )
-        on_line(
-            f"{growth.undelivered} commands undelivered, {sum(growth.counted_drops.values()):,} drops counted at a "
-            f"queue's limit, {growth.rollovers} rollovers, MiB {_text(growth.mib)}"
-        )
+        on_line(f"{growth.undelivered} commands undelivered, MiB {_text(growth.mib)}")
         _administrate(broker, folder, growth)
         on_line(
             f"healthy: {growth.is_healthy}, admin {growth.mib['admin']:.0f} MiB, seconds {_text(growth.tools, 1)}"
@@ -109,13 +93,6 @@ async def _run(
         await until(lambda: not backend.unacknowledged, schedule.limit)
         backend.stop()  # the phases use its client id
 
-    async def watch_drops() -> None:
-        while True:
-            with suppress(KafkaException, KafkaIOError):  # during the restart
-                growth.counted_drops |= await asyncio.to_thread(_counted_drops, broker.stack.kafka)
-            await asyncio.sleep(_DROPS_SECONDS)
-
-    watching = asyncio.create_task(watch_drops())
     pingers = [Pinger(port) for port in broker.listeners.ports]
     for pinger in pingers:
         pinger.start()
@@ -127,17 +104,9 @@ async def _run(
         sample.arrive_within(1)
         await until(lambda: not backend.undelivered_commands(), schedule.limit)
         growth.undelivered = backend.undelivered_commands() + backend.unacknowledged
-    watching.cancel()
     for pinger in pingers:
         pinger.stop()
     await asyncio.sleep(0)  # lets their sockets close
-
-
-def _counted_drops(kafka: str) -> dict[int, int]:
-    sinks = [
-        report for report in SettingsLog(kafka, TOPICS).read().reports() if isinstance(report, SinkState)
-    ]
-    return {sink.started_at_ms: count for sink in sinks if (count := sink.dropped.get("queue_limit"))}
 
 
 def _administrate(broker: StackBroker, folder: Path, growth: Growth) -> None:

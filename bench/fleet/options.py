@@ -32,14 +32,11 @@ VARIANTS = {
 PHASES = (
     "arrival",
     "quiet",
-    "broadcast",
     "broadcasts",
     "commands",
     "return",
-    "queued",
     "kill",
     "restart",
-    "rolling",
 )
 COMPARISONS = ("paced", "firmware", "stored-firmware")
 

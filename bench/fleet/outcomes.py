@@ -14,8 +14,6 @@ class PhaseOutcome:
 
     seconds: float
     """Until all devices were in and had the phase's messages, or else until the limit."""
-    seconds_for_most: float
-    """The same for 99 % of the devices. One retry of the last device can add 20 s to `seconds`."""
     missing: int
     """The devices that were not in at the end, or lacked a message."""
     attempts: Attempts
@@ -68,7 +66,7 @@ class PhaseOutcome:
         if self.written_mib is not None:
             more += f" | {self.written_mib:,.1f} MiB written"
         return (
-            f"{self.seconds:.1f} s (99 % in {self.seconds_for_most:.1f}), {self.missing:,} missing{statuses} | "
+            f"{self.seconds:.1f} s, {self.missing:,} missing{statuses} | "
             f"{self.attempts_text} | "
             f"CPU {number(self.total_cpu_ms)} ms/device ({self.cpu_text}), generator {self.generator_cpu_ms:.2f} | "
             f"bystander {self.bystander_text}{more}"

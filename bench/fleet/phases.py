@@ -20,12 +20,11 @@ from bench.fleet.statuses import wrong_statuses
 from bench.fleet.waiting import until
 from bench.load.process import LoadError
 
-STORMS = ("arrival", "return", "queued", "kill", "restart", "rolling")
+STORMS = ("arrival", "return", "kill", "restart")
 """The phases in which devices connect."""
 FLEET, _WARM_UP_FLEET = "fleet", "warm-up"
 _WARM_UP_SHARE, _WARM_UP_PACE = 15, 100  # a fifteenth of the fleet's size: 10 s for the JIT compilers
 _ARRIVAL_SECONDS = 5.0
-_AWAY_SECONDS = 5.0  # after the last PUBACK, for the wills and the sink
 _SETTLE_SECONDS = 30.0  # the longest wait for a status or a message that is merely late
 _SECONDS_TO_CONNECT = 90.0
 CHUNK_BYTES = 256 << 10
@@ -67,7 +66,7 @@ async def run_phases(broker: FleetBroker, schedule: Schedule, on_line: Callable[
     """Run the phases that a started broker can have, until devices are missing in one.
 
     Args:
-        broker: Only a `StackBroker` has the phases `kill`, `rolling` and `router`.
+        broker: Only a `StackBroker` has the phases `kill` and `router`.
         schedule: What the fleet does.
         on_line: Gets each phase's line as it ends, and then that of the losses.
 
@@ -120,21 +119,16 @@ class _Phases:
         self.by_name: dict[str, Callable[[], Awaitable[PhaseOutcome]]] = {
             "arrival": self._arrive_beside_visitor,
             "quiet": lambda: self._measure(lambda: asyncio.sleep(schedule.quiet_seconds, ())),
-            "broadcast": lambda: self._measure(lambda: self._broadcast(1)),
             "broadcasts": lambda: self._measure(lambda: self._broadcast(10)),
             "chunks": lambda: self._measure(lambda: self._broadcast(4, CHUNK_BYTES)),
             "image": lambda: self._count_bytes(self._measure(lambda: self._broadcast(1, _IMAGE_BYTES))),
-            "queued-image": lambda: self._count_bytes(
-                self._return_to_queues(lambda: application.broadcast(_IMAGE_BYTES), _SINK_SECONDS)
-            ),
+            "queued-image": lambda: self._count_bytes(self._return_to_image()),
             "commands": lambda: self._measure(self._command_each),
             "return": lambda: self._measure(self._drop_and_return),
-            "queued": lambda: self._return_to_queues(application.command_each, _AWAY_SECONDS),
             "restart": lambda: self._measure_disruption(broker.restart),
         }
         if isinstance(broker, StackBroker):
             self.by_name["kill"] = lambda: self._measure_disruption(broker.kill_node)
-            self.by_name["rolling"] = lambda: self._measure_disruption(broker.restart_nodes)
             self.by_name["router"] = lambda: self._measure(lambda: self._command_after(broker.kill_router))
 
     async def run(self, name: str) -> PhaseOutcome:
@@ -189,11 +183,11 @@ class _Phases:
         await asyncio.sleep(_SINK_SECONDS)
         return replace(outcome, written_mib=(self._broker.written_bytes() - before) / (1 << 20))
 
-    async def _return_to_queues(self, send: Callable[[], bytes], away_seconds: float) -> PhaseOutcome:
+    async def _return_to_image(self) -> PhaseOutcome:
         self._fleet.drop_links()
-        key = send()
+        key = self._backend.broadcast(_IMAGE_BYTES)
         await until(lambda: not self._backend.unacknowledged, self._schedule.limit)
-        await asyncio.sleep(away_seconds)
+        await asyncio.sleep(_SINK_SECONDS)
         return await self._measure(lambda: self._arrive(key))
 
     async def _measure_disruption(self, disrupt: Callable[[], None]) -> PhaseOutcome:
@@ -202,8 +196,7 @@ class _Phases:
         phase = await self._measure(lambda: asyncio.to_thread(disrupt), is_disruption=True)
         if phase.missing:
             return phase
-        seconds = max(0.0, self._fleet.last_in_at - began_at)
-        return replace(phase, seconds=seconds, seconds_for_most=min(seconds, phase.seconds_for_most))
+        return replace(phase, seconds=max(0.0, self._fleet.last_in_at - began_at))
 
     async def _measure(
         self, begin: Callable[[], Awaitable[Sequence[bytes] | None]], is_disruption: bool = False
@@ -219,12 +212,9 @@ class _Phases:
                 cpu.read()
         groups = [fleet.present, *(fleet.receivers[key] for key in beginning.result() or ())]
         deadline = began_at + self._schedule.limit
-        await until(lambda: min(map(len, groups)) >= 0.99 * size, deadline - time.monotonic())
-        seconds_for_most = time.monotonic() - began_at
         await until(lambda: min(map(len, groups)) == size, deadline - time.monotonic())
         return PhaseOutcome(
             seconds=time.monotonic() - began_at,
-            seconds_for_most=seconds_for_most,
             missing=size - len(set.intersection(*groups)),
             attempts=Attempts(
                 *(now - then for now, then in zip(astuple(fleet.attempts), before, strict=True))

@@ -4,11 +4,11 @@ import asyncio
 import itertools
 import os
 import time
+from statistics import median
 
 from bench.load import packets
 from bench.load.client import answering_client, forget_session, open_client
 from bench.load.process import Measured
-from bench.statistics import median
 from edge.mqtt.protocol import MAXIMUM_PACKET_ID
 
 _DRAIN_SECONDS = 120.0

@@ -3,9 +3,8 @@
 import json
 import subprocess
 import sys
-import time
 from collections.abc import Awaitable, Callable
-from dataclasses import asdict, is_dataclass
+from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
@@ -20,36 +19,22 @@ class LoadError(Exception):
     """A load generator failed or timed out."""
 
 
-def run(load: object, seconds: float, on_tick: Callable[[], None] = lambda: None) -> Measured:
+def run(load: Any, seconds: float) -> Measured:
     """Run a generator and return its measurements.
 
     Args:
         load: Its arguments, as a dataclass defined in the generator's module.
         seconds: The timeout.
-        on_tick: Called about twice a second meanwhile.
 
     Raises:
         LoadError: It failed, timed out or printed invalid JSON.
     """
-    if not is_dataclass(load) or isinstance(load, type):
-        raise TypeError(f"{load!r} is not a load generator's argument dataclass")
     command = [sys.executable, "-m", type(load).__module__, json.dumps(asdict(load))]
-    with subprocess.Popen(
-        command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, cwd=ROOT
-    ) as process:
-        deadline = time.monotonic() + seconds
-        try:
-            while True:
-                try:
-                    stdout, stderr = process.communicate(timeout=0.5)
-                    break
-                except subprocess.TimeoutExpired:
-                    on_tick()
-                    if time.monotonic() > deadline:
-                        raise LoadError(f"{type(load).__name__} did not end within {seconds:.0f} s") from None
-        except BaseException:
-            process.kill()
-            raise
+    try:
+        process = subprocess.run(command, capture_output=True, text=True, cwd=ROOT, timeout=seconds)
+    except subprocess.TimeoutExpired:
+        raise LoadError(f"{type(load).__name__} did not end within {seconds:.0f} s") from None
+    stdout, stderr = process.stdout, process.stderr
     if process.returncode:
         raise LoadError(f"{type(load).__name__}: {(stderr.strip().splitlines() or ['no reason'])[-1]}")
     try:

@@ -1,7 +1,6 @@
 """The publishers of `deliveries`, with an HTTP endpoint for JSON batches in place of the subscribers."""
 
 import asyncio
-import time
 from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import dataclass
@@ -9,7 +8,7 @@ from functools import partial
 
 import msgspec
 
-from bench.load.deliveries import DeliveriesLoad, Traffic, connected, observe
+from bench.load.deliveries import DeliveriesLoad, connected, observe
 from bench.load.process import Measured, main
 
 
@@ -18,8 +17,6 @@ class WebhookLoad(DeliveriesLoad):
     """The endpoint listens on `subscribe_port`."""
 
     pattern: str = "none"
-    backlog: int = 0
-    """If set, this many messages are published before the endpoint opens, and their delivery is timed."""
 
 
 class _Document(msgspec.Struct):
@@ -28,30 +25,10 @@ class _Document(msgspec.Struct):
 
 
 async def measure(load: WebhookLoad) -> Measured:
-    """Measure as `deliveries` does, or deliver a backlog."""
+    """Measure as `deliveries` does."""
     async with connected(load) as traffic:
-        await _fill(traffic, load.backlog // load.publishers)
         with closing(await serve_batches(traffic.delivered, load.host, load.subscribe_port)):
-            if not load.backlog:
-                return await observe(traffic, load)
-            while not traffic.latencies:  # noqa: ASYNC110 - the worker's back-off is not part of the rate
-                await asyncio.sleep(0.01)
-            began_at, missing = time.perf_counter(), 0
-            while missing != (missing := traffic.missing):
-                await traffic.drain()
-            return {
-                "messages": len(traffic.latencies),
-                "seconds": time.perf_counter() - began_at,
-                "missing": missing,
-            }
-
-
-async def _fill(traffic: Traffic, each: int) -> None:
-    while any(publisher.completed < each for publisher in traffic.publishers):
-        for publisher in traffic.publishers:
-            if publisher.completed == publisher.sent < each:
-                publisher.send(min(200, each - publisher.sent))
-        await asyncio.sleep(0.002)
+            return await observe(traffic, load)
 
 
 async def serve_batches(delivered: Callable[[bytes], None], host: str, port: int) -> asyncio.Server:

@@ -1,6 +1,7 @@
 """Plots as PNG, drawn without a display."""
 
 from pathlib import Path
+from statistics import median
 from typing import Any
 
 import matplotlib as mpl
@@ -8,7 +9,6 @@ from matplotlib.figure import Figure as Canvas
 
 from bench.brokers import OURS
 from bench.figures import Result, Rounds, number
-from bench.statistics import median
 
 _STYLE: dict[Any, Any] = {
     # A background of its own, so that a page in dark mode shows the axes too.

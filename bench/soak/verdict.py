@@ -2,10 +2,11 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from statistics import median
 
 from bench.figures import Figure, Result, Target, at_least, at_most, number
 from bench.soak.samples import Sample
-from bench.statistics import median, percentile
+from bench.statistics import percentile
 
 ROLLOVER_SECONDS = 10
 _ROLLOVER_SHORTFALL = 0.5

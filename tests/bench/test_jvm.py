@@ -1,9 +1,6 @@
-"""Parsing JVM heap reports, and sampling sizes over time."""
+"""Parsing JVM heap reports."""
 
-import os
-import threading
-
-from bench.jvm import SizeWatch, live_bytes, used_areas
+from bench.jvm import live_bytes, used_areas
 
 SAID = """\
 4711:
@@ -26,18 +23,3 @@ def test_memory_areas_are_read_by_column_name() -> None:
     assert used_areas(said) == {"old generation": 10_752, "metaspace": 20_480}
     assert used_areas(said.replace("20.0", "-")) == {"old generation": 10_752}
     assert used_areas("") == used_areas("4711 not found\n") == {}
-
-
-def test_failed_size_samples_are_skipped() -> None:
-    found: list[int | None] = [None, 5, 7]
-    seen = threading.Event()
-
-    def look(pid: int) -> int | None:
-        assert pid == os.getpid()
-        if len(found) == 1:
-            seen.set()
-        return found.pop(0) if found else None
-
-    with SizeWatch(look, os.getpid(), 0.001) as watch:
-        assert seen.wait(60)
-    assert watch.sizes == [5, 7]

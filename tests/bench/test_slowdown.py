@@ -12,8 +12,6 @@ def test_only_first_arrivals_before_the_end_count_and_only_acknowledged_messages
     assert seen.deliveries_normal_after(20.0) == 0
 
 
-def test_a_failed_connect_counts_as_lasting_the_whole_timeout():
+def test_a_late_or_failed_connect_is_not_granted():
     seen = Observations(attempts=[Attempt(0, 8), Attempt(3, 31), Attempt(6, None), Attempt(90, 0.1)])
     assert seen.granted(first=3, within=30) == 1
-    assert seen.connects_normal_after(50) == 16
-    assert seen.connects_normal_after(75) == 0

@@ -26,10 +26,10 @@ def run(folder, variant, schedule, on_line=print):
 
 @pytest.mark.parametrize("variant", ["plain", "tls"])
 def test_all_devices_get_in_and_get_their_messages(tmp_path, monkeypatch, variant):
-    monkeypatch.setattr(phases, "_AWAY_SECONDS", 0)
-    outcome = run(tmp_path, variant, Schedule(20, ["broadcasts", "queued", "kill"], 30, pace=200))
+    monkeypatch.setattr(phases, "_SINK_SECONDS", 0)
+    outcome = run(tmp_path, variant, Schedule(20, ["broadcasts", "queued-image", "kill"], 30, pace=200))
     found = {name: (phase.missing, phase.attempts.begun) for name, phase in outcome.phases.items()}
-    assert found == {"arrival": (0, 20), "broadcasts": (0, 0), "queued": (0, 20)}
+    assert found == {"arrival": (0, 20), "broadcasts": (0, 0), "queued-image": (0, 20)}
     assert (outcome.lost_readings, outcome.lost_commands, outcome.wrong_statuses) == (0, 0, 0)
 
 
