@@ -3,31 +3,26 @@
 import hashlib
 import os
 from base64 import b64encode
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from contextlib import closing
 from pathlib import Path
 
-from sluicemq.identity.credentials import BasicCredentials, Credentials
+from sluicemq.identity.credentials import BasicCredentials
 from sluicemq.identity.database import open_database
 from sluicemq.identity.stored_credentials import StoredCredentials
 
 _ITERATIONS, _SALT_BYTES = 101, 12  # as in mosquitto_passwd
 
 
-def identity_settings(folder: Path, provider: str, credentials: Sequence[Credentials]) -> dict[str, str]:
-    """Create an identity database, and return the settings of a gateway that uses it."""
-    url = f"sqlite:///{folder / 'identity.db'}"
-    with closing(open_database(url)) as database:
-        StoredCredentials(database).put(credentials)
-    return {"SLUICEMQ_DATABASE": url, "SLUICEMQ_AUTH_PROVIDERS": provider}
-
-
 def password_settings(folder: Path, hashes: Mapping[str, str]) -> dict[str, str]:
-    """Like `identity_settings`, for password hashes by user name."""
+    """Store password hashes by user name in a new database, and return the settings of a gateway that uses it."""
     users = [
         BasicCredentials(name=user, username=user, password_hash=hashed) for user, hashed in hashes.items()
     ]
-    return identity_settings(folder, "basic", users)
+    url = f"sqlite:///{folder / 'identity.db'}"
+    with closing(open_database(url)) as database:
+        StoredCredentials(database).put(users)
+    return {"SLUICEMQ_DATABASE": url, "SLUICEMQ_AUTH_PROVIDERS": "basic"}
 
 
 def password_file(folder: Path, passwords: Mapping[str, str]) -> str:

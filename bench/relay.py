@@ -47,8 +47,6 @@ class KafkaRelay:
         """TCP payload from the clients."""
         self.bytes_down = 0
         """TCP payload from the broker."""
-        self.opened = 0
-        """Connections accepted so far."""
         self.requests = Counter[int]()
         """Requests from the clients so far, by Kafka's API key."""
         self._delays_handshake = delays_handshake
@@ -223,7 +221,6 @@ class _ClientSocket(_Socket):
         self.peer = _BrokerSocket(relay, self)
         self._established_at = time.monotonic() + (relay.round_trip if relay._delays_handshake else 0)
         self._partial_head, self._unread_body = b"", 0
-        relay.opened += 1
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)

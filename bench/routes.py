@@ -3,7 +3,6 @@
 The node's downlink exists, so the router treats its routes as live.
 """
 
-import functools
 from collections.abc import Iterable, Iterator
 
 from admin.kafka_topics import topic_administration
@@ -32,17 +31,17 @@ def mixed_filters(count: int) -> Iterator[str]:
                 yield f"{device}/state"
 
 
-def write_routes(bootstrap: str, topics: KafkaTopics, routes: Iterable[tuple[str, str]]) -> int:
-    """Write (filter, node) as one client's subscriptions each; the nodes' Kafka topics must exist.
+def write_routes(bootstrap: str, filters: Iterable[str]) -> None:
+    """Create `NODE`'s Kafka topics, and write each filter as the subscription of one of its clients.
 
     The filters hold nothing that JSON escapes.
-
-    Returns:
-        How many were written.
 
     Raises:
         RuntimeError: Kafka did not accept all of them.
     """
+    topics = KafkaTopics()
+    with topic_administration(bootstrap) as administration:
+        administration.create(topics.of_node(NODE))
     producer = new_producer(
         bootstrap,
         {
@@ -58,37 +57,26 @@ def write_routes(bootstrap: str, topics: KafkaTopics, routes: Iterable[tuple[str
         if error is not None:
             rejected.append(error)
 
-    count = 0
-    for filter, node in routes:
-        client = f"client-{count}"
-        before, after = _value_around(node)
+    before, after = _value_around(NODE)
+    for number, filter in enumerate(filters):
         value = before + filter.encode() + after
         partition = subscription_partition(filter, PARTITIONS)
         produce_blocking(
             producer,
             topics.subscriptions,
             value,
-            encode_key(client, filter),
+            encode_key(f"client-{number}", filter),
             partition=partition,
             on_delivery=written,
         )
-        count += 1
-        if count % 1_000 == 0:
+        if number % 1_000 == 0:
             producer.poll(0)
     if producer.flush(60) or rejected:
-        raise RuntimeError(f"Kafka did not accept all {count} routes: {rejected[:1]}")
-    return count
+        raise RuntimeError(f"Kafka did not accept all routes: {rejected[:1]}")
 
 
-@functools.cache
 def _value_around(node: str) -> tuple[bytes, bytes]:
     """The encoded value before and after the filter. Skipping JSON encoding saves a minute per ten million."""
     place = "\N{PLACE OF INTEREST SIGN}"
     before, _, after = encode_value(SubscriptionRecord("", place, node)).partition(place.encode())
     return before, after
-
-
-def create_node(bootstrap: str, topics: KafkaTopics, node: str = NODE) -> None:
-    """Create a node's Kafka topics."""
-    with topic_administration(bootstrap) as administration:
-        administration.create(topics.of_node(node))

@@ -6,16 +6,14 @@ import subprocess
 from collections.abc import Iterable
 from pathlib import Path
 
-from admin.kafka_topics import topic_administration
 from admin.stack.spark_submit import submit_command, submit_environment
 from bench.load.process import ROOT
-from bench.stacks import PARTITIONS
+from bench.stacks import PARTITIONS, create_shared_topics
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.partitioner import partition_of
 from sluicemq.contracts.publish_record import PublishRecord, encode_headers
 from sluicemq.kafka_io.clients import new_producer
 from sluicemq.kafka_io.producing import produce_blocking
-from sluicemq.kafka_io.settings_log import SettingsLog
 
 _SETTINGS = {"spark.master": "local[*]", "spark.driver.memory": "2g", "spark.driver.host": "127.0.0.1"}
 _SECONDS_PER_ROUND = 600
@@ -27,9 +25,7 @@ KeyedMessage = tuple[str, bytes, str]
 def write_backlog(bootstrap: str, prefix: str, messages: Iterable[KeyedMessage]) -> None:
     """Write messages as a gateway would."""
     topics = KafkaTopics(prefix)
-    with topic_administration(bootstrap) as administration:
-        administration.create(topics.shared(publish_partitions=PARTITIONS))
-    SettingsLog(bootstrap, topics).write_version()
+    create_shared_topics(bootstrap, topics)
     producer = new_producer(bootstrap, {"linger.ms": 20, "queue.buffering.max.messages": 500_000})
     headers = encode_headers(PublishRecord("", b"", "backlog", "gw1", 1))
     for topic, payload, key in messages:

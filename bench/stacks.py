@@ -1,4 +1,4 @@
-"""The embedded stack with a subscription table, behind a relay or with more nodes, and its Kafka alone."""
+"""The embedded stack with a subscription table, behind a relay or with more nodes, and its topics alone."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -6,15 +6,14 @@ from dataclasses import replace
 from pathlib import Path
 
 from admin.kafka_topics import topic_administration
-from admin.stack import gateway, kafka
-from admin.stack.data_folder import locked_data_folder
+from admin.stack import gateway
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.gateway import MqttAddress, gateway_part
-from admin.stack.kafka import KafkaBroker, running_kafka
+from admin.stack.kafka import running_kafka
 from admin.stack.ports import LOOPBACK, free_ports
 from admin.stack.supervisor import Part, Supervisor
 from bench.relay import KafkaRelay
-from bench.routes import NODE, create_node, mixed_filters, write_routes
+from bench.routes import mixed_filters, write_routes
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.kafka_io import KafkaConnection
 from sluicemq.kafka_io.settings_log import SettingsLog
@@ -29,9 +28,7 @@ SMALL_TABLE = 1_000
 def stack_with_routes(folder: Path, batch_seconds: int) -> Iterator[Stack]:
     """The embedded stack with two gateways and `SMALL_TABLE` synthetic routes."""
     with embedded_stack(StackOptions(folder, batch_seconds=batch_seconds, partitions=PARTITIONS)) as stack:
-        topics = KafkaTopics()
-        create_node(stack.kafka, topics)
-        write_routes(stack.kafka, topics, ((filter, NODE) for filter in mixed_filters(SMALL_TABLE)))
+        write_routes(stack.kafka, mixed_filters(SMALL_TABLE))
         yield stack
 
 
@@ -68,18 +65,11 @@ def extra_gateways(
         yield {address: supervisor.pid(address.node) for address in addresses}
 
 
-@contextmanager
-def kafka_alone(folder: Path) -> Iterator[str]:
-    """Only the Kafka of the embedded stack in a folder, with the cluster's topics; yields its address."""
-    kafka_port, controller_port = free_ports(2)
-    broker = KafkaBroker(folder / "kafka", kafka_port, controller_port)
-    with locked_data_folder(folder) as data, Supervisor(data.logs, [data.lock]) as supervisor:
-        supervisor.start(broker.prepare())
-        supervisor.wait_for("kafka", kafka.STARTED, kafka.SECONDS_TO_START)
-        with topic_administration(broker.bootstrap) as administration:
-            administration.create(KafkaTopics().shared(publish_partitions=PARTITIONS))
-        SettingsLog(broker.bootstrap, KafkaTopics()).write_version()
-        yield broker.bootstrap
+def create_shared_topics(bootstrap: str, topics: KafkaTopics) -> None:
+    """Prepare a cluster on a Kafka that runs alone."""
+    with topic_administration(bootstrap) as administration:
+        administration.create(topics.shared(publish_partitions=PARTITIONS))
+    SettingsLog(bootstrap, topics).write_version()
 
 
 def with_memory(part: Part, memory: str) -> Part:

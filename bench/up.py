@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
 
+from admin.stack import sink
 from bench.load.process import ROOT
 
 _RESTART = re.compile(r"^(\S+) ended \(.*\); restart \d+", re.M)
@@ -68,6 +69,15 @@ def running_up(
                 up.wait(_SECONDS_TO_STOP)
             except subprocess.TimeoutExpired:
                 up.kill()  # its reaper ends the components
+
+
+def wait_for_sink(data: Path, old: int = 0) -> None:
+    """Wait for the sink's start mark after byte `old` of its log, since READY does not wait for the sink."""
+    log, deadline = data / "logs" / "sink.log", time.monotonic() + sink.SECONDS_TO_START
+    while sink.STARTED.encode() not in log.read_bytes()[old:]:
+        if time.monotonic() > deadline:
+            raise RuntimeError(f"the sink did not start: see {log}")
+        time.sleep(0.2)
 
 
 def _ready(output: IO[str], error_log: Path) -> dict[str, Any]:

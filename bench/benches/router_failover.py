@@ -11,12 +11,13 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
+from admin.stack.kafka import running_kafka
 from admin.stack.router import SECONDS_TO_START, SECONDS_TO_TAKE_OVER
 from bench.environment import Environment
 from bench.figures import Figure, Result, at_most
 from bench.load.steady import RATE, SteadyTraffic
-from bench.routes import NODE, create_node, mixed_filters, write_routes
-from bench.stacks import PARTITIONS, SMALL_TABLE, kafka_alone
+from bench.routes import mixed_filters, write_routes
+from bench.stacks import PARTITIONS, SMALL_TABLE, create_shared_topics
 from sluicemq.contracts.kafka_topics import KafkaTopics
 
 _PEER = "one router"
@@ -36,9 +37,9 @@ def measure_router_failover(environment: Environment) -> Result:
 
 @contextmanager
 def _stack(folder: Path) -> Iterator[Stack]:
-    with kafka_alone(folder) as kafka:  # so that both routers start with the whole table
-        create_node(kafka, KafkaTopics())
-        write_routes(kafka, KafkaTopics(), ((filter, NODE) for filter in mixed_filters(SMALL_TABLE)))
+    with running_kafka(folder / "kafka") as (broker, _):  # so that both routers start with the whole table
+        create_shared_topics(broker.bootstrap, KafkaTopics())
+        write_routes(broker.bootstrap, mixed_filters(SMALL_TABLE))
     options = StackOptions(folder, gateways=1, partitions=PARTITIONS, persistence=False, routers=2)
     with embedded_stack(options) as stack:
         yield stack

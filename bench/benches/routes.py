@@ -10,7 +10,6 @@ from statistics import median
 
 import psutil
 
-from admin.kafka_topics import topic_administration
 from admin.stack.data_folder import DataFolder
 from admin.stack.kafka import running_kafka
 from admin.stack.router import router_part
@@ -20,10 +19,9 @@ from bench.figures import Figure, Result
 from bench.jvm import live_heap_bytes
 from bench.rollovers import RolloverWatch
 from bench.routed_stream import FILTER, RoutedStream
-from bench.routes import NODE, create_node, mixed_filters, write_routes
-from bench.stacks import PARTITIONS, with_memory
+from bench.routes import NODE, mixed_filters, write_routes
+from bench.stacks import PARTITIONS, create_shared_topics, with_memory
 from sluicemq.contracts.kafka_topics import KafkaTopics
-from sluicemq.kafka_io.settings_log import SettingsLog
 
 _MIB = 2**20
 _SECONDS_TO_ROUTE = 420.0
@@ -119,16 +117,12 @@ def _figures(measured: Measured) -> list[Figure]:
 
 
 def _measure(environment: Environment, size: Size, routes: int, folder: Path) -> Measured:
-    topics = KafkaTopics()
     with running_kafka(folder / "kafka") as (broker, _):
-        with topic_administration(broker.bootstrap) as administration:
-            administration.create(topics.shared(publish_partitions=PARTITIONS))
-        SettingsLog(broker.bootstrap, topics).write_version()
-        create_node(broker.bootstrap, topics)
+        create_shared_topics(broker.bootstrap, KafkaTopics())
         environment.notify(f"writing {routes:,} routes")
         began_at = time.monotonic()
         filters = itertools.chain([FILTER], mixed_filters(routes - 1))
-        write_routes(broker.bootstrap, topics, ((filter, NODE) for filter in filters))
+        write_routes(broker.bootstrap, filters)
         environment.notify(f"written in {time.monotonic() - began_at:.0f} s; starting the router")
         run = _Run(environment, size, routes, DataFolder(folder / "stack", lock=-1), broker.bootstrap)
         with run.routing() as (stream, _):

@@ -1,16 +1,14 @@
 """The startup time and memory of `sluicemq up`, including the admin server."""
 
 import time
-from pathlib import Path
 
-from admin.stack import sink
 from bench.brokers import MOSQUITTO, OURS, Broker, mosquitto
 from bench.delivery_stack import deliver
 from bench.environment import Environment
 from bench.figures import Figure, Result, at_most
 from bench.processes import CpuMeter, name_of, proportional_bytes, tree
 from bench.stacks import PARTITIONS
-from bench.up import running_up
+from bench.up import running_up, wait_for_sink
 
 _SETTLE = 20.0
 """Seconds of idleness before memory is read, so that a batch's start is over."""
@@ -25,10 +23,9 @@ def measure_stack(environment: Environment) -> Result:
         ports = tuple(address["port"] for address in fresh.ready["mqtt"])
         deliver(Broker(OURS, ports, fresh.pid), seconds=environment.seconds)
     environment.notify("starting on its data")
-    log = data / "logs" / "sink.log"
-    old = log.stat().st_size
+    old = (data / "logs" / "sink.log").stat().st_size
     with running_up(data, *flags) as existing:
-        _wait_for_sink(log, old)
+        wait_for_sink(data, old)
         time.sleep(_SETTLE)
         meter = CpuMeter({name_of(part): part for part in tree(existing.pid)})
         time.sleep(_SETTLE)
@@ -50,12 +47,3 @@ def measure_stack(environment: Environment) -> Result:
 def _largest(cpu: dict[str, float]) -> str:
     largest = sorted(cpu.items(), key=lambda item: -item[1])[:4]
     return ", ".join(f"{name.rpartition(' ')[0]} {percent:.0f}" for name, percent in largest)
-
-
-def _wait_for_sink(log: Path, old: int) -> None:
-    """Wait for the sink's start mark after byte `old` of its log, since READY does not wait for the sink."""
-    deadline = time.monotonic() + sink.SECONDS_TO_START
-    while sink.STARTED.encode() not in log.read_bytes()[old:]:
-        if time.monotonic() > deadline:
-            raise RuntimeError(f"the sink did not start: see {log}")
-        time.sleep(0.5)

@@ -1,7 +1,6 @@
 """The brokers that a fleet connects to: the embedded stack, `sluicemq up` of any checkout, and the peers."""
 
 import random
-import time
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from contextlib import ExitStack, suppress
@@ -12,7 +11,6 @@ from pathlib import Path
 import psutil
 
 from admin.errors import UsageError
-from admin.stack import sink
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.ports import LOOPBACK, require_free
 from admin.stack.supervisor import Part
@@ -23,13 +21,12 @@ from bench.fleet.links import PREFERRED_SOURCE, Listeners
 from bench.fleet.options import Variant
 from bench.fleet.passwords import hashes_of, password_of
 from bench.processes import name_of
-from bench.up import python_of, running_up
+from bench.up import python_of, running_up, wait_for_sink
 
 _GATEWAYS = 2
 _FIXED_PORTS = range(12_000, 16_000)
 """Below the ephemeral ports and those of `free_ports`, so that they stay free during a restart."""
 _SECONDS_TO_RESTART = 300.0
-_POLL_SECONDS = 0.2
 
 
 class FleetBroker(ABC):
@@ -141,11 +138,7 @@ class UpBroker(FleetBroker):
         data = self._folder / "data"
         running = running_up(data, "--no-admin", source=self._source, python=python_of(self._source))
         up = self._running.enter_context(running)
-        log, deadline = data / "logs" / "sink.log", time.monotonic() + sink.SECONDS_TO_START
-        while sink.STARTED not in log.read_text(errors="replace"):
-            if time.monotonic() > deadline:
-                raise RuntimeError(f"the sink did not start: see {log}")
-            time.sleep(_POLL_SECONDS)
+        wait_for_sink(data)
         self._pid = up.pid
         self.listeners = Listeners([address["port"] for address in up.ready["mqtt"]])
 

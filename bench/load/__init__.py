@@ -1,5 +1,5 @@
 """Load generators, each a separate process: `python -m bench.load.<name> '{arguments}'` prints its result as JSON.
 
-To stay cheap, they encode packets in advance and count received bytes instead of parsing them. They report their own
-CPU time, to show that they were not the bottleneck. They use MQTT 3.1.1, which all peers support.
+To stay cheap, they encode packets in advance and count received bytes instead of parsing them.
+They use MQTT 3.1.1, which all peers support.
 """

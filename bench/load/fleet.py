@@ -109,7 +109,6 @@ async def measure(load: FleetLoad) -> Measured:
         "reconnected_at": fleet.reconnected_at,
         "failed_attempts": fleet.failed_attempts,
         "disconnects": fleet.disconnects,
-        "cpu": time.process_time(),
     }
 
 

@@ -5,7 +5,7 @@ import os
 from dataclasses import dataclass
 
 from bench.load import packets
-from bench.load.client import Client
+from bench.load.client import Client, open_client
 
 
 @dataclass(frozen=True)
@@ -45,10 +45,7 @@ class Publisher:
 
     async def start(self, load: IngestLoad, number: int) -> None:
         """Connect."""
-        loop = asyncio.get_running_loop()
-        _, client = await loop.create_connection(lambda: Client(self._count), load.host, load.port)
-        await client.connected(f"ingest-{os.getpid()}-{number}")
-        self._client = client
+        self._client = await open_client(load.host, load.port, f"ingest-{os.getpid()}-{number}", self._count)
         self._client.hand_over()
 
     def begin(self) -> None:

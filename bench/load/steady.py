@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing
 
 from bench.load import packets
-from bench.load.client import Client, open_client
+from bench.load.client import Client, answering_client, open_client
 from bench.statistics import Sample
 
 RATE = 200
@@ -20,35 +20,18 @@ _STAMP = struct.Struct(">Q")
 
 
 class Receiver:
-    """Parses the subscriber's input: fixed-size frames whose payload starts with a sequence number."""
+    """Notes the subscriber's messages, whose payloads start with a sequence number."""
 
     def __init__(self) -> None:
-        self._frame = len(packets.publish(topic_of(0), bytes(PAYLOAD)))
-        self._identifier = self._frame - PAYLOAD - 2
-        self._rest = b""
         self.arrived: dict[int, int] = {}
         """Number → nanoseconds of the monotonic clock."""
         self.repeated = 0
         self.disordered = 0
         self.newest: dict[int, int] = {}
-        self.client: Client | None = None
 
-    def take(self, data: memoryview) -> None:
-        """Parse received bytes and acknowledge each message."""
-        now = time.monotonic_ns()
-        whole = self._rest + bytes(data)
-        frame, identifier = self._frame, self._identifier
-        acknowledgements = b""
-        end = len(whole) - len(whole) % frame
-        for start in range(0, end, frame):
-            place = start + identifier
-            acknowledgements += b"\x40\x02" + whole[place : place + 2]
-            self._note(_STAMP.unpack_from(whole, place + 2)[0], now)
-        self._rest = whole[end:]
-        if self.client and acknowledgements:
-            self.client.write(acknowledgements)
-
-    def _note(self, number: int, now: int) -> None:
+    def take(self, payload: bytes) -> None:
+        """Note a message's arrival."""
+        (number,), now = _STAMP.unpack_from(payload), time.monotonic_ns()
         if number in self.arrived:
             self.repeated += 1
             return
@@ -57,11 +40,6 @@ class Receiver:
             self.disordered += 1
         self.newest[topic] = number
         self.arrived[number] = now
-
-
-def topic_of(number: int) -> str:
-    """The topic of a message; all are of one length."""
-    return f"bench/latency/{number:04d}"
 
 
 class SteadyTraffic:
@@ -75,14 +53,11 @@ class SteadyTraffic:
     @asynccontextmanager
     async def flowing(self) -> AsyncIterator[None]:
         """Publish until the block ends, then wait for the last messages."""
-        receiver = self.receiver
         with (
-            closing(await open_client(*self._address, "steady-sub", receiver.take)) as subscriber,
+            closing(await answering_client(*self._address, "steady-sub", "bench/latency/+")) as subscriber,
             closing(await open_client(*self._address, "steady-pub")) as publisher,
         ):
-            await subscriber.subscribed("bench/latency/+", 1)
-            receiver.client = subscriber
-            subscriber.hand_over()
+            subscriber.on_message = self.receiver.take
             publishing = asyncio.create_task(self._publish(publisher))
             try:
                 yield
@@ -121,4 +96,6 @@ class SteadyTraffic:
             await asyncio.sleep(due_at - time.monotonic())
             self.due_at.append(due_at)
             payload = _STAMP.pack(number).ljust(PAYLOAD, b"\0")
-            publisher.write(packets.publish(topic_of(number % TOPICS), payload, number % 65_535 + 1))
+            publisher.write(
+                packets.publish(f"bench/latency/{number % TOPICS:04d}", payload, number % 65_535 + 1)
+            )

@@ -88,7 +88,7 @@ def test_held_requests_arrive_even_if_their_sender_has_closed():
 
 
 @pytest.mark.parametrize("chunk", [1, 7, 100])
-def test_connections_and_requests_are_counted_however_the_bytes_are_split(chunk):
+def test_requests_are_counted_however_the_bytes_are_split(chunk):
     requests = b"".join(
         (2 + size).to_bytes(4) + key.to_bytes(2) + bytes(size) for key, size in [(3, 9), (26, 0), (3, 20)]
     )
@@ -101,7 +101,7 @@ def test_connections_and_requests_are_counted_however_the_bytes_are_split(chunk)
         for at in range(0, len(requests), chunk):
             client.sendall(part := requests[at : at + chunk])
             assert connection.recv(len(part), socket.MSG_WAITALL) == part
-    assert (relay.opened, relay.requests) == (1, {3: 2, 26: 1})
+    assert relay.requests == {3: 2, 26: 1}
 
 
 def connect(relay):
