@@ -18,7 +18,7 @@ from bench.environment import Environment
 from bench.figures import Result
 from bench.fleet.options import COMPARISONS, PHASES, VARIANTS, FleetOptions, chosen
 from bench.load.process import LoadError
-from bench.report.files import machine, write_files, write_tables
+from bench.report.files import machine, write_files, write_json
 from bench.report.tables import terminal_table
 from bench.up import python_of
 
@@ -67,7 +67,7 @@ def bench(
         ),
     ] = None,
     quick: Annotated[bool, typer.Option("--quick", help="Smoke test at a tenth of the size.")] = False,
-    out: Annotated[Path, typer.Option(help="Folder for JSON, Markdown and plots.")] = Path("bench/results"),
+    out: Annotated[Path, typer.Option(help="Folder for JSON and plots.")] = Path("bench/results"),
     list_names: Annotated[bool, typer.Option("--list", help="List the benches and exit.")] = False,
 ) -> None:
     """Benchmark SluiceMQ alongside its peers."""
@@ -147,7 +147,7 @@ def _run_benches(environment: Environment, names: list[str]) -> list[str]:
         result.seconds = time.monotonic() - began_at
         results.append(result)
         console.print(terminal_table(result))
-        write_tables(results, out)  # an interrupted run keeps what it has measured
+        write_json(results, out)  # an interrupted run keeps what it has measured
     for file in write_files(results, out):
         console.print(f"wrote {file}", highlight=False)
     return failed

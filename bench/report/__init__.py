@@ -1,1 +1,1 @@
-"""Benchmark reports: terminal tables during the run, then JSON, Markdown and plots."""
+"""Benchmark reports: terminal tables during the run, then JSON and plots."""

@@ -1,4 +1,4 @@
-"""A run's files: `latest.json`, `latest.md`, and a PNG for each plot."""
+"""A run's files: `latest.json`, and a PNG for each plot."""
 
 import json
 import os
@@ -13,7 +13,6 @@ import psutil
 
 from bench.figures import Figure, Result
 from bench.report.plots import draw_plots
-from bench.report.tables import markdown
 
 
 def machine() -> str:
@@ -26,18 +25,16 @@ def machine() -> str:
 
 
 def write_files(results: Sequence[Result], folder: Path) -> list[Path]:
-    """Write all; returns the files, JSON and Markdown first."""
-    tables = write_tables(results, folder)
-    return [*tables, *(file for result in results for file in draw_plots(result, folder))]
+    """Write all; returns the files, the JSON first."""
+    return [write_json(results, folder), *(file for result in results for file in draw_plots(result, folder))]
 
 
-def write_tables(results: Sequence[Result], folder: Path) -> list[Path]:
-    """Write the JSON and the Markdown file, and return them."""
+def write_json(results: Sequence[Result], folder: Path) -> Path:
+    """Write the JSON file, and return it."""
     folder.mkdir(parents=True, exist_ok=True)
-    table, text = folder / "latest.json", folder / "latest.md"
-    table.write_text(json.dumps(as_json(results), indent=1, ensure_ascii=False) + "\n")
-    text.write_text(markdown(results, machine()) + "\n")
-    return [table, text]
+    file = folder / "latest.json"
+    file.write_text(json.dumps(as_json(results), indent=1, ensure_ascii=False) + "\n")
+    return file
 
 
 def as_json(results: Sequence[Result]) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""Results as tables: for the terminal while the run goes on, and as Markdown. Pure; nothing is printed here."""
+"""Results as tables for the terminal. Pure; nothing is printed here."""
 
 from collections.abc import Sequence
 
@@ -61,28 +61,3 @@ def terminal_table(result: Result) -> Table:
             *(peer_value(figure, peer) for peer in peers),
         )
     return table
-
-
-def markdown(results: Sequence[Result], machine: str) -> str:
-    """All results as one page."""
-    lines = [
-        "# Bench",
-        "",
-        f"{machine}. In brackets: ours divided by the peer's, measured in the same run.",
-        "",
-    ]
-    for result in results:
-        peers = peers_of(result.figures)
-        lines += [f"## {result.title}", "", _row("figure", OURS, "target", "", *peers)]
-        lines.append(_row("---", "---:", "---:", "---", *("---:" for _ in peers)))
-        for figure in result.figures:
-            target = figure.target.text if figure.target else ""
-            name = f"{figure.name} ({figure.note})" if figure.note else figure.name
-            theirs = (peer_value(figure, peer) for peer in peers)
-            lines.append(_row(name, value(figure), target, verdict(figure), *theirs))
-        lines.append("")
-    return "\n".join(lines)
-
-
-def _row(*cells: str) -> str:
-    return f"| {' | '.join(cells)} |"

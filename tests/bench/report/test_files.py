@@ -1,4 +1,4 @@
-"""A run leaves JSON that can be read again, a Markdown page, and one PNG a plot."""
+"""A run leaves JSON that can be read again, and one PNG a plot."""
 
 import json
 from pathlib import Path
@@ -12,7 +12,7 @@ pytestmark = pytest.mark.integration
 
 
 @pytest.mark.long
-def test_json_markdown_and_plots_are_written(tmp_path: Path) -> None:
+def test_json_and_plots_are_written(tmp_path: Path) -> None:
     result = Result(
         "latency",
         "Latency",
@@ -24,11 +24,10 @@ def test_json_markdown_and_plots_are_written(tmp_path: Path) -> None:
         ],
         {"raw": [1, 2]},
     )
-    table, page, *plots = write_files([result], tmp_path / "results")
+    table, *plots = write_files([result], tmp_path / "results")
     found = json.loads(table.read_text())["benches"]["latency"]
     assert found["figures"][0]["ratios"] == {"mosquitto": 5.0, "nats": None}
     assert found["figures"][0]["is_met"] is True
     assert found["details"] == {"raw": [1, 2]}
-    assert "| p50 | 2.50 ms | ≤ 6.00 | met | 0.50 (5.00×) | not installed |" in page.read_text()
     assert [plot.name for plot in plots] == ["latency-1.png"]
     assert all(plot.read_bytes().startswith(b"\x89PNG") for plot in plots)

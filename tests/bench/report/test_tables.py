@@ -5,7 +5,7 @@ import io
 from rich.console import Console
 
 from bench.figures import Figure, Result, at_least
-from bench.report.tables import markdown, peer_value, peers_of, terminal_table, value, verdict
+from bench.report.tables import peer_value, peers_of, terminal_table, value, verdict
 
 FAST = Figure("rate", 50_000.0, "msg/s", at_least(40_000), {"mosquitto": 200_000.0, "nats": None})
 SLOW = Figure("rate", 30_000.0, "msg/s", at_least(40_000))
@@ -30,13 +30,6 @@ def test_a_ratio_s_range_compares_each_round_with_the_peer_s_same_round():
     rounds = {"SluiceMQ": [100, 200, 300], "mosquitto": [500, 200, 400]}
     figure = Figure("rate", 200, "msg/s", peers={"mosquitto": 400}, rounds=rounds)
     assert peer_value(figure, "mosquitto") == "400 (0.50×, 0.20 to 1.00)"
-
-
-def test_markdown_has_one_row_per_figure() -> None:
-    page = markdown([Result("ingest", "Ingest", [FAST, PLAIN])], "2 cores")
-    assert "| rate | 50,000 msg/s | ≥ 40,000 | met | 200,000 (0.25×) | not installed |  |" in page
-    assert "| cpu (of the gateway) | 12.5 µs |  |  |  |  | 25.0 (0.50×) |" in page
-    assert page.startswith("# Bench\n\n2 cores.")
 
 
 def test_terminal_table_is_complete() -> None:
