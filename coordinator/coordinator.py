@@ -7,7 +7,7 @@ from contextlib import AsyncExitStack
 
 from coordinator.config import CoordinatorConfig
 from coordinator.context import CoordinatorContext
-from coordinator.delayed.service import DelayedService
+from coordinator.delayed.scheduler import Scheduler
 from coordinator.forwarding.service import ForwardingService
 from coordinator.intake.service import Intake
 from coordinator.kafka_setup import essential_topics, prepare_kafka
@@ -56,9 +56,9 @@ class Coordinator:
         self._settings = SettingsCheck(context)
         subscriptions = self.subscriptions = SubscriptionService(context)
         self.forwarding = ForwardingService(context, subscriptions.groups)
-        self.retained = RetainedService(context, lambda: subscriptions.tail.positions)
+        self.retained = RetainedService(context)
         publishing = self.publishing = PublishingService(context, subscriptions, self.retained)
-        self.delayed = DelayedService(context, publishing)
+        self.delayed = Scheduler(context, publishing.batch_publisher)
         self.application_shares = ApplicationShares(context, subscriptions.groups)
         sessions = self.sessions = SessionsService(context, subscriptions, publishing, self.forwarding)
         self.intake = Intake(context, subscriptions, publishing)
@@ -66,7 +66,7 @@ class Coordinator:
         checks = {
             "sessions": lambda: sessions.owner.worker.failure() or publishing.fenced.failure(),
             "shares": sessions.dispatcher.worker.failure,
-            "delayed": self.delayed.failure,
+            "delayed": self.delayed.worker.failure,
             "application_shares": self.application_shares.failure,
             "forwarding": self.forwarding.failure,
             "intake": self.intake.worker.failure,
@@ -153,7 +153,7 @@ class Coordinator:
         deadline = time.monotonic() + _HEAD_START
         for worker in (self.sessions.owner.worker, self.sessions.dispatcher.worker):
             await asyncio.to_thread(worker.loaded.wait, deadline - time.monotonic())
-        self.delayed.start()
+        self.delayed.worker.start()
         try:
             await self.retained.start()
             await self.publishing.count_delayed()
@@ -167,8 +167,9 @@ class Coordinator:
 
     async def _stop_writers(self) -> None:
         """All at once, because each may have to wait for a poll."""
-        others = (self.delayed, self.forwarding, self.retained, self.publishing, self._monitoring)
-        await asyncio.gather(asyncio.to_thread(self.intake.stop), *(service.stop() for service in others))
+        blocking = (self.intake.stop, self.delayed.worker.stop)
+        others = (self.forwarding, self.retained, self.publishing, self._monitoring)
+        await asyncio.gather(*map(asyncio.to_thread, blocking), *(service.stop() for service in others))
         await self.application_shares.stop()
 
     async def _check_offsets(self, used: set[UsedOffset]) -> None:

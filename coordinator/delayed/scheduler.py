@@ -99,10 +99,6 @@ class Scheduler(GroupRole[DelayedPartition]):
         self._publisher = make_publisher(self.worker.stopping.is_set)
         self._reader = RangeReader(context.kafka, is_cancelled=self.worker.stopping.is_set)
 
-    def stop(self) -> None:
-        """Leave the group. Blocks."""
-        self.worker.stop()
-
     @override
     def load(self, takeover: Takeover) -> DelayedPartition:
         return DelayedPartition(takeover, self._topics.delayed)

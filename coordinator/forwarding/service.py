@@ -14,7 +14,6 @@ from coordinator.forwarding.relay import Relay
 from coordinator.forwarding.writer import BestEffortWriter
 from coordinator.subscriptions.groups import ShareGroups
 from sluicemq.contracts.persisted_log import Repeats
-from sluicemq.kafka_config.errors import KafkaNotReadyError
 from sluicemq.kafka_io.offsets import first_ends
 from sluicemq.stores import open_store
 from sluicemq.stores.port import Store
@@ -29,7 +28,7 @@ class ForwardingService:
 
         Raises:
             StoreUrlError, StoreUnavailableError: The store's URL is invalid, or it does not answer.
-            KafkaNotReadyError: Kafka does not answer, or the topics' partition counts differ.
+            KafkaNotReadyError: Kafka does not answer.
             OffsetsRewoundError: The store is ahead of the log.
         """
         topics = context.topics
@@ -37,11 +36,6 @@ class ForwardingService:
         self._kafka = context.kafka
         self._topic = topics.persisted
         self._partitions = context.partitions[topics.persisted]
-        if (found := context.partitions[topics.attachments]) != self._partitions:
-            raise KafkaNotReadyError(
-                f"{topics.attachments} has {found} partitions, but {topics.persisted} has {self._partitions}. "
-                f"Delete {topics.attachments}; it holds no durable state and is recreated at startup."
-            )
         self._writer = BestEffortWriter(context.kafka, context.destinations)
         self._used_offsets: set[tuple[int, int]] = set()
         self._store: Store | None = None

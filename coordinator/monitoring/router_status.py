@@ -31,8 +31,8 @@ def router_indicators(counters: Counters, probing: Prober, view: RouterView) -> 
         counters,
         dependencies={"router": lambda: router_failure(probing)},
         gauges={
-            "router_unanswered_probes": lambda: probing.outstanding,
-            "router_backlog_records": lambda: probing.backlog,
+            "router_unanswered_probes": lambda: view.outstanding,
+            "router_backlog_records": lambda: view.backlog or 0,
         },
         status={"router": lambda: seen(view)},
         collectors=[latencies],

@@ -91,11 +91,6 @@ class Prober:
             self._on_first_answer()
 
     @property
-    def outstanding(self) -> int:
-        """Probes that are not answered in full."""
-        return self._view.outstanding
-
-    @property
     def has_answer(self) -> bool:
         """Whether a probe has ever been answered in full."""
         return self._view.completed > 0
@@ -105,11 +100,6 @@ class Prober:
         """The age of the oldest unanswered probe in seconds, or None. Any thread may read it."""
         since = self._view.waiting_since
         return None if since is None else self._loop.time() - since
-
-    @property
-    def backlog(self) -> int:
-        """Records before the newest probes that are not known to be routed."""
-        return self._view.backlog or 0
 
     def _prune_if_silent(self) -> None:
         """Release the messages whose routes do not fit, without the router's answer.

@@ -68,7 +68,7 @@ class PublishingService:
                 pause=context.config.batch_delay,
             ),
             subscriptions.pending,
-            retained.read_header,
+            subscriptions.read_header,
             retained.quota,
             self._delaying,
             self.fenced,

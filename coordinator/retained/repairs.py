@@ -10,10 +10,10 @@ import logging
 import random
 from collections.abc import Callable
 
-from coordinator.retained.writing import RetainedWriter
-from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.retained_record import RetainedRecord, encode_headers
 from sluicemq.contracts.wall_clock import epoch_ms
-from sluicemq.kafka_io import KafkaError
+from sluicemq.kafka_io import KafkaError, Message
+from sluicemq.kafka_io.appender import Appender
 from sluicemq.telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
@@ -25,9 +25,12 @@ _CLOCK_SKEW = 60.0  # seconds; a fast clock must not delete another node's messa
 class Repairs:
     """Writes and schedules repairs."""
 
-    def __init__(self, writer: RetainedWriter, counters: Counters, serves: Callable[[str], bool]) -> None:
+    def __init__(
+        self, topic: str, appender: Appender, counters: Counters, serves: Callable[[str], bool]
+    ) -> None:
         """`serves` returns whether this coordinator writes a node's publishes."""
-        self._writer = writer
+        self._topic = topic
+        self._appender = appender
         self._counters = counters
         self._serves = serves
         self._loop = asyncio.get_running_loop()
@@ -72,9 +75,11 @@ class Repairs:
 
     def _append(self, record: RetainedRecord) -> None:
         self.cancel(record.topic)
-        self._writer.append_again(record, _log_rejection)
+        value = record.record.payload or None  # An empty payload deletes [MQTT-3.3.1-6], [MQTT-3.3.1-7].
+        headers = encode_headers(record)
+        self._appender.enqueue(self._topic, value, record.topic.encode(), headers, _log_rejection)
 
 
-def _log_rejection(error: KafkaError | None) -> None:
+def _log_rejection(error: KafkaError | None, _record: Message) -> None:
     if error is not None:
         log.warning("Cannot repair a retained message: %s", error)

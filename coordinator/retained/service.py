@@ -1,4 +1,4 @@
-"""The coordinator's part of retained messages: the view of `tbmq.msg.retained`, its writer, and reads for edges."""
+"""The coordinator's part of retained messages: the view of `tbmq.msg.retained`, its repairs, and reads for edges."""
 
 import asyncio
 from collections.abc import Callable
@@ -14,9 +14,7 @@ from coordinator.retained.recent_subscriptions import RecentSubscriptions
 from coordinator.retained.repairs import Repairs
 from coordinator.retained.reviews import Reviews
 from coordinator.retained.updates import ViewUpdates
-from coordinator.retained.writing import RetainedWriter
 from coordinator.services import Peer
-from sluicemq.contracts import retained_record
 from sluicemq.contracts.link.retained import (
     CancelRetainedRead,
     NextRetainedPage,
@@ -32,8 +30,7 @@ from sluicemq.kafka_io.tail import LogTail
 class RetainedService:
     """Accepts reads from its construction on; they wait at the barrier until `start` has loaded the log."""
 
-    def __init__(self, context: CoordinatorContext, subscriptions_read: Callable[[], dict[int, int]]) -> None:
-        """`subscriptions_read` returns this coordinator's positions in the subscription log."""
+    def __init__(self, context: CoordinatorContext) -> None:
         topic = context.topics.retained
         counters = context.counters
         services = context.services
@@ -44,10 +41,13 @@ class RetainedService:
             self.view, config.retained_max, config.retained_max_bytes, counters, tenants=context.tenants
         )
         self.quota.allowance.is_loading = True
-        self._subscriptions_read = subscriptions_read
-        self._writer = RetainedWriter(topic, context.publish_appender)
         recent = RecentSubscriptions()
-        repairs = Repairs(self._writer, counters, lambda node: node == context.node or node in services.peers)
+        repairs = Repairs(
+            topic,
+            context.publish_appender,
+            counters,
+            lambda node: node == context.node or node in services.peers,
+        )
         self.reviews = Reviews(
             self.view, context.topics.publishes, context.partitioner, context.publish_appender
         )
@@ -92,10 +92,6 @@ class RetainedService:
         await asyncio.gather(asyncio.to_thread(self._tail.stop), self._sources.ordered.stop())
         for peer in list(self._reads):
             self._close(peer)
-
-    def read_header(self) -> tuple[str, bytes]:
-        """The `subscriptions-read` header for a publish that is appended now."""
-        return retained_record.subscriptions_header(self._subscriptions_read())
 
     def _snapshot(self) -> Snapshot:
         return tuple(self._tail.positions.values())

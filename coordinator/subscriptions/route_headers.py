@@ -42,12 +42,12 @@ class RouteHeaders:
     """Asks the event loop, which owns the pending routes."""
 
     def __init__(
-        self, view: SubscriptionView, pending: PendingRoutes, read_header: Callable[[], Header] | None = None
+        self, view: SubscriptionView, pending: PendingRoutes, read_header: Callable[[], Header]
     ) -> None:
         """`read_header` returns the tail's positions, as a header of retained records."""
         self._view = view
         self._pending = pending
-        self._read_header = read_header or (lambda: retained_record.subscriptions_header({}))
+        self._read_header = read_header
         self.subscriptions_read = retained_record.subscriptions_header({})
         """The tail's positions at the last call of `of`."""
         self.version: Sequence[Header] = ()

@@ -74,9 +74,11 @@ class SubscriptionService:
 
     def route_headers(self, is_stopping: Callable[[], bool]) -> RouteHeaders:
         """The same for a thread that publishes."""
-        return RouteHeaders(
-            self.view(is_stopping), self.pending, lambda: subscriptions_header(self.tail.positions)
-        )
+        return RouteHeaders(self.view(is_stopping), self.pending, self.read_header)
+
+    def read_header(self) -> tuple[str, bytes]:
+        """The `subscriptions-read` header for a retained message that is published now."""
+        return subscriptions_header(self.tail.positions)
 
     def is_clean_at(self, node: str, key: bytes) -> bool:
         """Whether a key holds a clean session's subscription at a node. Any thread may call it, after `catch_up`."""

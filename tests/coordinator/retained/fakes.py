@@ -107,7 +107,7 @@ class FakeCoordinator:
             patch.multiple(service, LogBarrier=FakeBarrier, LogTail=FakeTail),
             patch.object(ordered_copies, "RoutedBarrier", lambda *_: self.router),
         ):
-            self.service = service.RetainedService(context, dict)
+            self.service = service.RetainedService(context)
         self.barrier, self.log = self.service._barrier, []
         self._take(list(log))
         self.service._updates.start()

@@ -62,7 +62,7 @@ class Node:
             counters=self.counters,
             services=Services(),
         )
-        self.service = RetainedService(context, lambda: {0: 7, 1: 8})
+        self.service = RetainedService(context)
 
     async def caught_up(self) -> None:
         """Wait until the view has every record that is already durable."""
@@ -72,10 +72,12 @@ class Node:
             await passed.wait()
 
     async def append(self, *written: RetainedRecord) -> None:
+        topic, errors = self.cluster.topics.retained, asyncio.Queue()
         for record in written:
-            done = asyncio.get_running_loop().create_future()
-            self.service._writer.append_again(record, done.set_result)
-            assert await asyncio.wait_for(done, TIMEOUT) is None
+            key, value = record.topic.encode(), record.record.payload or None
+            headers = retained_record.encode_headers(record)
+            self.appender.enqueue(topic, value, key, headers, lambda error, _: errors.put_nowait(error))
+            assert await asyncio.wait_for(errors.get(), TIMEOUT) is None
         await self.caught_up()
 
     def held(self, topic: str) -> int | None:
