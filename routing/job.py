@@ -18,7 +18,6 @@ from typing import TextIO
 from py4j.java_gateway import java_import  # type: ignore[import-untyped]
 from pyspark import SparkFiles
 from pyspark.sql import DataFrame, SparkSession
-from pyspark.sql.streaming.query import StreamingQuery
 
 from routing.access import check_router_access
 from routing.errors import HooksError
@@ -222,13 +221,6 @@ def watch_hooks(
             )
 
     return HooksFile(settings.hooks_file, validate, failures) if settings.hooks_file else None
-
-
-def start_query(
-    spark: SparkSession, settings: Settings, plan: QueryPlan, hooks: Hooks | None = None
-) -> StreamingQuery:
-    """Start a generation's query."""
-    return prepare_query(spark, settings, plan, hooks).start()
 
 
 def prepare_query(

@@ -6,11 +6,11 @@ lambda (I24): the generators of rules and of candidates, and the join.
 """
 
 from collections.abc import Collection, Mapping, Sequence
-from typing import Protocol
 
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
+from routing.hooks.hooks import Hooks
 from routing.size_guard import DEFAULT_LIMITS, SizeLimits, drop_oversize
 from sluicemq.contracts.drop_record import MISSING_TOPIC, OVERSIZE
 from sluicemq.contracts.kafka_topics import KafkaTopics
@@ -23,21 +23,6 @@ from sluicemq.router_steps.routed import ReroutedRange, address_records
 from sluicemq.router_steps.targets import find_targets
 
 
-class RouteHooks(Protocol):
-    """The interface of user-defined hooks (routing.hooks)."""
-
-    @property
-    def has_rules(self) -> bool:
-        """Whether any rules are configured."""
-
-    @property
-    def kafka_topics(self) -> frozenset[str]:
-        """The external Kafka topics that rules write to."""
-
-    def to_route(self, records: DataFrame, exact_guard: bool, hooked_topic: str) -> DataFrame:
-        """Like `read_publishes`, with the hooks applied. What needs a coordinator has a route to `hooked_topic`."""
-
-
 def route(
     publishes: DataFrame,
     routes: DataFrame,
@@ -46,7 +31,7 @@ def route(
     generation: int = 0,
     quarantine: Collection[str] = (),
     exact_guard: bool = False,
-    hooks: RouteHooks | None = None,
+    hooks: Hooks | None = None,
     backlog: ReroutedRange | None = None,
     limits: SizeLimits = DEFAULT_LIMITS,
     fences_from: Mapping[int, int] | None = None,

@@ -18,7 +18,7 @@ from sinks.log import stream_log
 from sinks.persisted.destination import PersistedDestination
 from sinks.persisted.records import COLUMNS, FETCH_BYTES
 from sinks.persisted.store import StoreSettings
-from sinks.running import PYTHON_WORKERS, STARTED, Sink, Source, run_sink, start_triggered
+from sinks.running import PYTHON_WORKERS, Sink, Source, run_sink, start_triggered
 from sinks.store_agreement import StoreAgreement
 from sinks.supervision import Supervisor
 from sluicemq.configuration.arguments import parse_configured
@@ -29,15 +29,11 @@ from sluicemq.kafka_io.arguments import parsed_kafka
 from sluicemq.stores import DEFAULT_LIMITS, Limits
 from sluicemq.telemetry.settings import TelemetrySettings, parsed_telemetry
 
-__all__ = ["STARTED", "Settings", "main", "parse_arguments", "persisted_sink", "start_query"]
-
 URL_VARIABLE = "SLUICEMQ_STORE"
 DEFAULT_INTERVAL_MS = 5_000
 """Longer is cheaper: a message acknowledged within its batch is never stored, and each batch costs Spark a quarter
 second of CPU. Delivery does not wait for the sink, but a coordinator must read the unstored log tail at each reconnect.
 """
-
-DEFAULT_TOPICS = KafkaTopics()
 
 
 @dataclass(frozen=True)
@@ -48,7 +44,7 @@ class Settings:
     store: StoreSettings
     trigger: str = "microbatch"
     interval_ms: int = DEFAULT_INTERVAL_MS
-    topics: KafkaTopics = DEFAULT_TOPICS
+    topics: KafkaTopics = field(default_factory=KafkaTopics)
     telemetry: TelemetrySettings = field(default_factory=TelemetrySettings)
 
 

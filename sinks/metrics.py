@@ -4,7 +4,7 @@ import contextlib
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import asdict
-from typing import Any, override
+from typing import override
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
@@ -139,12 +139,3 @@ class StoreCheck:
         return Failure(
             f"the destination is behind Kafka by {time.time() - oldest / 1_000:.0f} s", oldest / 1_000
         )
-
-
-def last_progress(supervisor: Supervisor) -> dict[str, Any] | None:
-    """The query's latest progress report; None if there is none or the JVM has exited."""
-    query = supervisor.query
-    with contextlib.suppress(Py4JError, ConnectionError, EOFError):
-        found: Any = query.lastProgress if query is not None else None
-        return found if found is None else dict(found)
-    return None

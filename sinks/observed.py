@@ -1,12 +1,11 @@
 """Serves the sinks' metrics and health over HTTP from the driver."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Any
 
-from sinks.metrics import BEHIND_SECONDS, PREFIX, QueryCheck, SinkCollector, StoreCheck, last_progress
+from sinks.metrics import BEHIND_SECONDS, PREFIX, QueryCheck, SinkCollector, StoreCheck
 from sinks.supervision import Supervisor
 from sluicemq.kafka_config.timeouts import round_trip
 from sluicemq.telemetry.addresses import Address
@@ -45,13 +44,9 @@ class Watched:
     def _limit(self, seconds: float) -> float:
         return round_trip(self.supervisor.kafka).limit(seconds, _CHECK_ROUND_TRIPS)
 
-    def last_progress(self) -> dict[str, Any] | None:
-        """The query's latest progress report."""
-        return last_progress(self.supervisor)
-
 
 def observed(
-    name: str, sinks: Sequence[Watched], address: Address | None, live: Mapping[str, Check] | None = None
+    name: str, sinks: Sequence[Watched], address: Address | None, live: Mapping[str, Check]
 ) -> AbstractContextManager[None]:
     """Serve metrics and health while the block runs.
 
@@ -70,10 +65,7 @@ def observed(
         stores[sink.name] = (sink.supervisor, sink.store)
         suffix = f"-{sink.name}" if len(sinks) > 1 else ""
         checks |= {kind + suffix: check for kind, check in sink.checks.items()}
-    batches: Mapping[tuple[str, ...], Callable[[], Mapping[str, Any] | None]] = {
-        (sink.name,): sink.last_progress for sink in sinks
-    }
     registry = process_registry("sink", sink=name)
     registry.register(SinkCollector(stores))
-    registry.register(LastBatchCollector(PREFIX, batches, ["sink"]))
+    registry.register(LastBatchCollector(PREFIX, {(sink.name,): sink.supervisor for sink in sinks}, ["sink"]))
     return serving(registry, address, checks, live)

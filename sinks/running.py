@@ -95,10 +95,9 @@ class Sink:
     """Must not conflict between sinks that share a process."""
     supervised: Callable[[SparkSession, Callable[[], None]], Supervisor]
     """Creates the supervisor, which calls the second argument once its first query runs."""
-    interval_ms: int = 0
+    interval_ms: int
     """The batch interval."""
-    source: Source | None = None
-    """Without it, the sink neither checks its access nor reports its status."""
+    source: Source
     queue_limit: int | None = None
     """For the status of the session sink."""
 
@@ -151,7 +150,7 @@ def run_sinks(
     running = [_Running(sink, started, retry_seconds) for sink in sinks]
     failure = None
     try:
-        _check_access([sink.source for sink in sinks if sink.source])
+        _check_access([sink.source for sink in sinks])
         for started_sink in running:
             started_sink.start_reporting()
         return 0 if _run_in_spark(name, running, telemetry) else 1
@@ -258,7 +257,8 @@ class _Running:
     _reporter: StatusReporter | None = None
 
     def start_reporting(self) -> None:
-        if (source := self.sink.source) and source.is_continuous:
+        source = self.sink.source
+        if source.is_continuous:
             self._reporter = StatusReporter(
                 source.kafka, source.topics.states, self.sink.name, self.sink.queue_limit
             )
@@ -269,8 +269,8 @@ class _Running:
 
     def supervise(self, spark: SparkSession) -> Watched:
         self.supervisor = self.sink.supervised(spark, self._started)
-        if source := self.sink.source:
-            self.supervisor.check_version = partial(check_version, source.kafka, source.topics)
+        source = self.sink.source
+        self.supervisor.check_version = partial(check_version, source.kafka, source.topics)
         watched = Watched(self.sink.name, self.supervisor, self.sink.interval_ms)
         if self._reporter:
             self._reporter.watch(watched)
@@ -302,8 +302,7 @@ class _Running:
                 return True
 
     def _print_total(self) -> None:
-        source = self.sink.source
-        if source and not source.is_continuous and not self.supervisor.stops_within(0):
+        if not self.sink.source.is_continuous and not self.supervisor.stops_within(0):
             records = self.supervisor.progress.total.records
             _print_line(
                 sys.stdout, f"The sink {self.sink.name} has caught up after reading {records:,} records."
@@ -334,7 +333,7 @@ def _stop(running: Sequence[_Running]) -> None:
 
 def _finish(running: Sequence[_Running]) -> None:
     for started_sink in running:
-        if started_sink.sink.source and started_sink.sink.source.is_continuous:
+        if started_sink.sink.source.is_continuous:
             started_sink.supervisor.finish()
         else:
             started_sink.supervisor.stop()

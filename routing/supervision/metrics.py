@@ -1,15 +1,11 @@
 """The metrics of a router's driver. Latency and backlog are measured by the coordinators' probes."""
 
-import contextlib
 import time
 from collections.abc import Iterator
-from typing import Any
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
-from py4j.protocol import Py4JError  # type: ignore[import-untyped]
-from pyspark.sql.streaming.query import StreamingQuery
 
 from routing.supervision.drop_tally import DropTally
 from routing.supervision.router_stats import FAILED, STANDBY, STOPPED, RouterStats
@@ -118,14 +114,6 @@ class RouterMetrics:
         self._rollovers.labels("deferred" if seconds is None else "done").inc()
         if seconds is not None:
             self._rollover_seconds.observe(seconds)
-
-
-def last_progress(query: StreamingQuery | None) -> dict[str, Any] | None:
-    """A query's last progress report; None if there is none or the JVM is gone."""
-    with contextlib.suppress(Py4JError, ConnectionError, EOFError):
-        found: Any = query.lastProgress if query is not None else None
-        return found if found is None else dict(found)
-    return None
 
 
 def _gauge(registry: CollectorRegistry, name: str, help: str) -> Gauge:

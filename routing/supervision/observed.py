@@ -9,7 +9,7 @@ from contextlib import ExitStack, contextmanager
 from routing.supervision import disk_watch, transaction_watch
 from routing.supervision.checks import liveness_checks, readiness_checks, reported_checks
 from routing.supervision.jvm import Jvm
-from routing.supervision.metrics import PREFIX, last_progress
+from routing.supervision.metrics import PREFIX
 from routing.supervision.router_stats import STANDBY
 from routing.supervision.status_reporter import describe, router_reporter
 from routing.supervision.supervisor import Supervisor
@@ -73,7 +73,7 @@ def observed(
     reporter = router_reporter(supervisor, state)
     registry = supervisor.metrics.registry
     drops = supervisor.metrics.drops
-    registry.register(LastBatchCollector(PREFIX, {(): lambda: last_progress(supervisor.query)}))
+    registry.register(LastBatchCollector(PREFIX, {(): supervisor}))
     registry.register(disks)
     ready = readiness_checks(supervisor, watchdog)
     with ExitStack() as stack:

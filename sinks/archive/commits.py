@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from sinks.archive.folder import AlreadyExistsError, Folder, FoundFile
+from sinks.archive.folder import Folder, FoundFile
 from sluicemq.formats.archive import PARQUET_DETAILS, PARQUET_LOG
 
 STAGING = "_staging"
@@ -221,6 +221,3 @@ def _number_of(details_path: str) -> int | None:
     """The commit number of a details file; None for other files."""
     number = details_path.removesuffix(".json").rpartition("-")[2]
     return int(number) if details_path.endswith(".json") and number.isdecimal() else None
-
-
-__all__ = ["KEPT_COMMITS", "AlreadyExistsError", "Commits", "DataFile", "Intent", "Snapshot"]

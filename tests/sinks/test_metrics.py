@@ -10,7 +10,7 @@ from prometheus_client import CollectorRegistry
 
 from sinks import metrics
 from sinks.destination import Destination
-from sinks.metrics import PREFIX, QueryCheck, SinkCollector, StoreCheck, last_progress
+from sinks.metrics import PREFIX, QueryCheck, SinkCollector, StoreCheck
 from sinks.outcomes import Counters
 from sinks.progress import Progress
 from sinks.supervision import Supervisor
@@ -98,7 +98,8 @@ def test_scraped_metrics_match_the_documentation(supervisor: Supervisor) -> None
     registry = CollectorRegistry()
     registry.register(SinkCollector({"persisted": (supervisor, check)}))
     last = {"numInputRows": 5, "durationMs": {"triggerExecution": 250}}
-    registry.register(LastBatchCollector(PREFIX, {("persisted",): lambda: last}, ["sink"]))
+    supervisor.query = SimpleNamespace(lastProgress=last)
+    registry.register(LastBatchCollector(PREFIX, {("persisted",): supervisor}, ["sink"]))
     with served(registry, {}) as scrape:
         text = scrape.metrics()
     assert scraped_metrics(text, "sink") == page_metrics("sink")
@@ -110,4 +111,4 @@ def test_scraped_metrics_match_the_documentation(supervisor: Supervisor) -> None
 
 def test_the_query_check_fails_without_a_query(supervisor: Supervisor) -> None:
     assert QueryCheck(supervisor)() is not None
-    assert last_progress(supervisor) is None
+    assert not any(family.samples for family in LastBatchCollector(PREFIX, {(): supervisor}).collect())

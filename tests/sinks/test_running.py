@@ -10,10 +10,12 @@ from py4j.protocol import Py4JNetworkError  # type: ignore[import-untyped]
 from sinks import running
 from sinks.errors import SinkFailedError
 from sinks.progress import Progress
-from sinks.running import STARTED, Sink, run_sinks
+from sinks.running import STARTED, Sink, Source, run_sinks
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.telemetry.settings import TelemetrySettings
 
 QUIET = TelemetrySettings()
+SOURCE = Source(None, KafkaTopics(), "t", "microbatch")
 
 
 class Supervised:
@@ -44,11 +46,12 @@ class Supervised:
 
 @pytest.fixture(autouse=True)
 def spark(monkeypatch: pytest.MonkeyPatch) -> MagicMock:
-    """Replace the Spark session with a mock, and leave the signal handlers unchanged."""
+    """Replace Spark and Kafka with mocks, and leave the signal handlers unchanged."""
     session = MagicMock()
     monkeypatch.setattr(running, "SparkSession", session)
     monkeypatch.setattr("sinks.running.signal.signal", lambda *_: None)
-    monkeypatch.setattr(running, "forwarding_sigterm", MagicMock())
+    for name in ("forwarding_sigterm", "check_cluster", "StatusReporter"):
+        monkeypatch.setattr(running, name, MagicMock())
     return session
 
 
@@ -59,7 +62,7 @@ def sink(*errors: Exception, ends: bool = True) -> tuple[Sink, list[Supervised]]
         made.append(Supervised(list(errors), started, ends))
         return made[0]
 
-    return Sink(f"sink {id(made)}", {}, supervised), made  # type: ignore[arg-type]
+    return Sink(f"sink {id(made)}", {}, supervised, 0, SOURCE), made  # type: ignore[arg-type]
 
 
 def test_a_failed_sink_is_retried(capsys: pytest.CaptureFixture[str]) -> None:
