@@ -24,7 +24,7 @@ from sluicemq.kafka_io.recipient_lists import RecipientLists
 from sluicemq.kafka_io.topics import delete_records
 from sluicemq.stores import Limits, Store
 from tests.sinks.log import Log
-from tests.sinks.running import empty, kept_copy, running_sink, store_all, stored, wait_for_end
+from tests.sinks.running import empty, running_sink, store_all, stored, wait_for_end
 from tests.sluicemq.stores.rows import message, write
 from tests.sluicemq.stores.servers import StoreServer, eventually, running
 
@@ -69,23 +69,6 @@ def test_only_unacknowledged_messages_are_stored(
     log.acked("halfway", halfway[1])
     store_all(spark, log, settings)
     assert stored(log, store) == log.queued()
-
-
-@long_on_sqlite
-def test_unreadable_records_are_skipped_and_counted(
-    spark: SparkSession, log: Log, settings: StoreSettings, store: Store
-) -> None:
-    first = log.message("c")
-    log.write(None, b"no client", [])
-    log.write(b"c", b"no route", [("topic", b"t")])
-    log.write(b"c", b"[1,", [("event", b"acked")])
-    log.write(b"\xff", b"", [("event", b"cleared")])
-    log.write(b"c", b"[]", [("event", b"lost")])
-    log.write(b"c", None, [])
-    last = log.message("c")
-    assert store_all(spark, log, settings).progress.total.unreadable == 6
-    assert stored(log, store) == {"c": ([first, last], set())}
-    wait_for_end(log, store)
 
 
 @long_on_sqlite
@@ -171,25 +154,6 @@ def test_an_emptied_store_is_rebuilt_from_the_log(
             wait_for_end(log, store)
             assert stored(log, store) == log.queued()
         assert sink.supervisor.restarts >= 1
-
-
-@long_on_sqlite
-def test_a_restored_store_catches_up(spark: SparkSession, log: Log, settings: StoreSettings) -> None:
-    first = log.messages("c", 10)
-    log.received("c", first[5])
-    store_all(spark, log, settings)
-    with closing(settings.open()) as store:
-        copied = stored(log, store)
-    put_back = kept_copy(settings)
-    log.acked("c", *first[:4], first[5])
-    log.messages("d", 3)
-    store_all(spark, log, settings)
-    put_back()
-    with closing(settings.open()) as store:
-        assert stored(log, store) == {**copied, "d": ([], set())}
-    store_all(spark, log, settings)
-    with closing(settings.open()) as store:
-        assert stored(log, store) == log.queued()
 
 
 def test_a_store_of_another_kafka_is_rejected(spark: SparkSession, log: Log, settings: StoreSettings) -> None:

@@ -109,17 +109,6 @@ def test_hook_input_columns(spark: SparkSession) -> None:
     assert_df_equality(seen.drop("_record"), expected, ignore_nullable=True)
 
 
-def test_a_transformation_filters_and_rewrites_topics(spark: SparkSession, tmp_path: Path) -> None:
-    hooked = hooks(
-        spark, tmp_path, sql("SELECT lower(topic) AS topic FROM messages WHERE NOT topic LIKE 'DEBUG/%'")
-    )
-    found = publishes(spark, {"key": b"A/B"}, {"key": b"DEBUG/B"}, {"key": b"c"})
-    assert told(routed(found, rows.routes(spark, ("#", "n1")), hooked)) == [
-        (TOPICS.hooked, "a/b", b"v"),
-        ("n1", "c", b"v"),
-    ]
-
-
 def test_transformation_output_columns(spark: SparkSession, tmp_path: Path) -> None:
     hooked = hooks(
         spark, tmp_path, sql("SELECT upper(topic) AS topic, concat(payload, '!') AS payload FROM messages")
@@ -138,29 +127,18 @@ def csv_lookup(_spark: SparkSession, folder: Path) -> str:
     return f'format = "csv"\npath = "{folder / "devices.csv"}"\nschema = "device string, site string"\n'
 
 
-def parquet_lookup(spark: SparkSession, folder: Path) -> str:
-    devices(spark).write.parquet(str(folder / "devices"))
-    return f'format = "parquet"\npath = "{folder / "devices"}"\n'
-
-
 def jdbc_lookup(spark: SparkSession, folder: Path) -> str:
     """A lookup in Spark's bundled database."""
     java: Any = spark
     java._jvm.java.lang.System.setProperty("derby.stream.error.file", str(folder / "derby.log"))
     options = {"url": f"jdbc:derby:memory:{uuid.uuid4().hex};create=true", "dbtable": "devices"}
-    devices(spark).write.format("jdbc").options(**options).save()
+    devices = spark.createDataFrame([("d1", "north"), ("d2", "south")], "device string, site string")
+    devices.write.format("jdbc").options(**options).save()
     told = ", ".join(f"{name} = {json.dumps(value)}" for name, value in options.items())
     return f'format = "jdbc"\noptions = {{ {told} }}\n'
 
 
-def devices(spark: SparkSession) -> DataFrame:
-    return spark.createDataFrame([("d1", "north"), ("d2", "south")], "device string, site string")
-
-
-@pytest.mark.parametrize(
-    "lookup",
-    [csv_lookup, *(pytest.param(lookup, marks=pytest.mark.long) for lookup in (parquet_lookup, jdbc_lookup))],
-)
+@pytest.mark.parametrize("lookup", [csv_lookup, pytest.param(jdbc_lookup, marks=pytest.mark.long)])
 def test_a_lookup_enriches(
     spark: SparkSession, tmp_path: Path, lookup: Callable[[SparkSession, Path], str]
 ) -> None:

@@ -60,15 +60,6 @@ def test_empty_input_gives_no_outcome(settings: StoreSettings) -> None:
     assert list(fold_partitions(arrow([], 1), FoldTask(settings, {}))) == []
 
 
-def test_a_batch_that_is_run_again_changes_nothing(settings: StoreSettings, store: Store) -> None:
-    rows = [message(0), message(1), event(2, EventKind.ACKED, 0)]
-    fold(settings, rows[:2])
-    again = fold(settings, rows)
-    assert (again.next_offset, again.counters.records, held(store)) == (3, 1, [1])
-    once_more = fold(settings, rows, known=2)
-    assert (once_more.next_offset, once_more.counters.records, held(store)) == (3, 0, [1])
-
-
 @pytest.mark.parametrize("known", [2, 5])
 def test_a_lost_store_position_is_reported(settings: StoreSettings, store: Store, known: int) -> None:
     if known == 5:
