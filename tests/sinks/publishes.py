@@ -4,13 +4,11 @@ import itertools
 from dataclasses import dataclass, field
 
 from confluent_kafka import Message, Producer
-from confluent_kafka.admin import AdminClient
-from confluent_kafka.cimpl import NewTopic
 
 from sluicemq.contracts import probe_record, publish_record
 from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
 from sluicemq.contracts.publish_record import PublishRecord
-from tests.new_topics import await_leaders
+from tests.routing.broker import Broker
 
 HOUR_MS = 3_600_000
 FIRST_MS = 1_780_000_000_000 // HOUR_MS * HOUR_MS
@@ -41,10 +39,7 @@ class Publishes:
 
     def create(self, name: str) -> None:
         """Create a topic with the same partition count, which retains the tests' backdated records."""
-        admin = AdminClient({"bootstrap.servers": self.bootstrap, "log_level": 2})
-        new = NewTopic(name, self.partitions, 1, config={"retention.ms": "-1"})
-        admin.create_topics([new])[name].result(60)
-        await_leaders(self.bootstrap, [KafkaTopic(name, self.partitions)])
+        Broker(self.bootstrap, self.topics).create(KafkaTopic(name, self.partitions, {"retention.ms": "-1"}))
 
     def publish(
         self, count: int, *, at_ms: int = FIRST_MS, qos: int = 1, topics: int = 7, level: str = "t"

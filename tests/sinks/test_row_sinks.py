@@ -7,9 +7,6 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from confluent_kafka import Producer
-from confluent_kafka.admin import AdminClient
-from confluent_kafka.cimpl import NewTopic
 from pyspark.sql import SparkSession
 
 from sinks.historical import job as historical_job
@@ -24,7 +21,7 @@ from sluicemq.stores.historical import StatisticsStore
 from sluicemq.stores.messages import FoundMessage, MessageRange, MessageStore
 from tests.conftest import LiveKafka
 from tests.job_process import kill_jvm
-from tests.new_topics import await_leaders
+from tests.routing.broker import Broker
 from tests.sinks.process import sink_process, wait_until_started
 from tests.sinks.publishes import Publishes
 from tests.sluicemq.stores.servers import eventually
@@ -139,19 +136,17 @@ def test_a_kill_neither_loses_nor_duplicates_statistics(
     kafka: LiveKafka, unique: Callable[[str], str], tmp_path: Path
 ) -> None:
     topics, url = KafkaTopics(unique("t")), f"sqlite:///{tmp_path}/statistics.db"
-    admin = AdminClient({"bootstrap.servers": kafka.bootstrap, "log_level": 2})
-    admin.create_topics([NewTopic(topics.historical, 1, 1)])[topics.historical].result(60)
-    await_leaders(kafka.bootstrap, [KafkaTopic(topics.historical, 1)])
-    producer = Producer({"bootstrap.servers": kafka.bootstrap, "log_level": 2})
+    broker = Broker(kafka.bootstrap, topics)
+    broker.create(KafkaTopic(topics.historical, 1))
 
     def write(first: int, count: int) -> None:
         for at_ms in range(first, first + count):
             for node in ("gw1", "gw2"):
                 record = HistoricalRecord(node, at_ms, {"publishes": at_ms, "durable": 2 * at_ms})
                 key, value = historical_record.encode(record)
-                producer.produce(topics.historical, value, key)
-            producer.produce(topics.historical, b"{}", b"gw1")  # is skipped
-        assert producer.flush(60) == 0
+                broker.producer.produce(topics.historical, value, key)
+            broker.producer.produce(topics.historical, b"{}", b"gw1")  # is skipped
+        broker.flush()
 
     arguments = ["--kafka", kafka.bootstrap, "--topic-prefix", topics.prefix, "--interval-ms", "10"]
     environment = {historical_job.URL_VARIABLE: url}

@@ -116,18 +116,16 @@ def test_a_kill_causes_no_loss_or_duplicates(publishes: Publishes, tmp_path: Pat
     check_in_spark(publishes, place, tmp_path)
 
 
+def run_with_delta(script: str, folder: Path, *arguments: str) -> Any:
+    """Run a script of this folder, and return the JSON that it prints last."""
+    command = [sys.executable, str(Path(__file__).with_name(script)), *arguments]
+    environment = submit_environment(folder, "local[2]", delta_jars())
+    return json.loads(subprocess.check_output(command, env=environment, text=True).splitlines()[-1])
+
+
 def check_in_spark(publishes: Publishes, place: Path, folder: Path) -> None:
     """Check that replay works, that one of two racing writers wins, and that cleanup uses few tasks."""
-    script = Path(__file__).with_name("delta_spark.py")
-    arguments = [publishes.bootstrap, publishes.topics.prefix, str(place)]
-    done = subprocess.run(
-        [sys.executable, str(script), *arguments],
-        env=submit_environment(folder, "local[2]", delta_jars()),
-        stdout=subprocess.PIPE,
-        text=True,
-        check=True,
-    )
-    found = json.loads(done.stdout.splitlines()[-1])
+    found = run_with_delta("delta_spark.py", folder, publishes.bootstrap, publishes.topics.prefix, str(place))
     wanted = sorted(
         [partition, offset] for partition, offset, value in publishes.written if int(value) % 7 == 3
     )
@@ -151,14 +149,7 @@ def test_missing_delta_jars_are_reported(spark: SparkSession, tmp_path: Path) ->
 @pytest.mark.long
 @pytest.mark.timeout(600)
 def test_a_stuck_table_recovers_and_wrong_clocks_delete_nothing(tmp_path: Path) -> None:
-    done = subprocess.run(
-        [sys.executable, str(Path(__file__).with_name("delta_faults.py")), str(tmp_path)],
-        env=submit_environment(tmp_path, "local[2]", delta_jars()),
-        stdout=subprocess.PIPE,
-        text=True,
-        check=True,
-    )
-    assert json.loads(done.stdout.splitlines()[-1]) == {
+    assert run_with_delta("delta_faults.py", tmp_path, str(tmp_path)) == {
         "stuck": [0, 1, 2, 3],
         "misdated": [[0, 1], ["date=1970-01-01/hour=00"], []],
         "vacuum": [True, True, False],
