@@ -12,16 +12,12 @@ import pytest
 
 @contextmanager
 def job_process(
-    module: str,
-    arguments: Sequence[str],
-    place: Path,
-    environment: Mapping[str, str],
-    started_by: Sequence[str] = (),
+    module: str, arguments: Sequence[str], place: Path, environment: Mapping[str, str]
 ) -> Iterator[subprocess.Popen[str]]:
-    """Start a job in that folder, through a wrapper command if one is given, and kill it when the block ends."""
+    """Start a job in that folder, and kill it when the block ends."""
     with (place / "job.log").open("a") as output:
         process = subprocess.Popen(
-            [*started_by, sys.executable, "-m", module, *arguments],
+            [sys.executable, "-m", module, *arguments],
             cwd=place, env=dict(environment), stdout=subprocess.PIPE, stderr=output, text=True,
         )  # fmt: skip
     try:

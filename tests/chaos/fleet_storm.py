@@ -15,6 +15,7 @@ from bench.load.connections import allow_files
 from bench.load.process import LoadError
 
 _SPARE_FILES = 1_000
+_ARRIVAL_SECONDS = 1.0
 _IMPATIENT = Retries(patience=3.0, pause=(0.2, 1.0))
 
 
@@ -28,7 +29,6 @@ class Storm:
     limit: float
     """Seconds for all to get in, and again for each later wait."""
     retries: Retries = _IMPATIENT
-    arrival_seconds: float = 1.0
 
 
 @dataclass(frozen=True)
@@ -91,7 +91,7 @@ async def run_storm(listeners: Listeners, storm: Storm) -> StormOutcome:
 async def _arrive(fleet: Fleet, watcher: StatusWatcher, storm: Storm) -> StormOutcome:
     async with running_bystander(fleet.listeners) as bystander:
         began_at = time.monotonic()
-        fleet.arrive_within(storm.arrival_seconds)
+        fleet.arrive_within(_ARRIVAL_SECONDS)
         await until(lambda: not fleet.missing, storm.limit)
         seconds, missing, wrong = time.monotonic() - began_at, fleet.missing, 0
         if not missing:

@@ -69,9 +69,6 @@ class Consumer(Client):
                 raise failure(KafkaError._INVALID_ARG)
         self._changed()
 
-    def assignment(self):
-        return [TopicPartition(*place) for place in self._cursors]
-
     def seek(self, partition):
         if (old := self._cursors.get(_place(partition))) is None:
             raise failure(KafkaError._STATE)
@@ -118,7 +115,7 @@ class Consumer(Client):
             scheduler.work(unpaid)
         return messages
 
-    def get_watermark_offsets(self, partition, timeout=-1, cached=False):  # noqa: ARG002 - the caller's name
+    def get_watermark_offsets(self, partition, timeout=-1):
         if (
             found := self._call(lambda answer: answer(broker.partition(*_place(partition))), timeout)
         ) is None:

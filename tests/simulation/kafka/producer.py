@@ -126,7 +126,7 @@ class Producer(Client):
         self.poll(0)
         return len(self)
 
-    def purge(self, in_queue=True, in_flight=True, blocking=True):  # noqa: ARG002 - the caller's names
+    def purge(self, blocking=True):  # noqa: ARG002 - the caller's name
         self._lingering = []
         for record in list(self._unanswered):
             self._give_up(record, KafkaError._PURGE_INFLIGHT if record.batch else KafkaError._PURGE_QUEUE)

@@ -46,7 +46,7 @@ class EventLoop(BaseSelectorEventLoop):
 def send_signal(process, number):
     """Without a handler, the process dies."""
     if (handler := _handlers.get((process.pid, number))) is None:
-        process.kill(-number)
+        process.kill()
     else:
         process.call_later(0, handler)
 

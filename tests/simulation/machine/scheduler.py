@@ -34,7 +34,6 @@ class Process:
         self.clock_offset = 0.0
         """Seconds by which its wall clock is ahead."""
         self.on_exit = []
-        self.exit_status = None
         self.threads = []
         """They are kept after its death, because a collected greenlet would run its `finally` blocks."""
         self._held = []
@@ -66,10 +65,10 @@ class Process:
         for function, arguments in held:
             self.call_later(0, function, *arguments)
 
-    def kill(self, status=-9):
+    def kill(self):
         if self.is_dead:
             return
-        self.is_running, self.is_dead, self.exit_status = False, True, status
+        self.is_running, self.is_dead = False, True
         for callback in self.on_exit:
             callback()
 

@@ -45,9 +45,9 @@ def reseed(seed):
     identities.restart()
 
 
-def exit_process(status):
+def exit_process(_status):
     """End the current process. The call never returns."""
-    scheduler.process.kill(status)
+    scheduler.process.kill()
     scheduler.sleep(None)
 
 
