@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from ssl import SSLContext
 
 from admin.errors import AdminError
+from sluicemq.formats.mount_points import MountPoint
 from tests.chaos.history import History
 from tests.chaos.plan import Options
 from tests.chaos.timeline import Timeline
@@ -40,6 +41,10 @@ class RunContext:
     """The clients that are connected and not about to leave."""
     draining: asyncio.Event = field(default_factory=asyncio.Event)
     """Set after the last fault: clients stop publishing, and offline ones reconnect."""
+
+    def cluster_id(self, client_id: str) -> str:
+        """A client's id as the cluster knows it, which includes its tenant."""
+        return MountPoint(self.tenant).client_id(client_id) if self.tenant else client_id
 
     @asynccontextmanager
     async def expecting(self, what: str) -> AsyncIterator[None]:

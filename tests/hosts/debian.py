@@ -1,9 +1,9 @@
 """Builds and caches Debian root file systems. Callers must not change them."""
 
-import fcntl
 import hashlib
 import shutil
-from contextlib import contextmanager
+
+from filelock import FileLock
 
 from admin.stack.wheel import SOURCE
 from sluicemq.configuration.cache_folder import home
@@ -33,7 +33,7 @@ def debian_root(*packages, suite="bookworm"):
     """The folder of a Debian with systemd and these packages, whose services are disabled."""
     name = hashlib.sha256(" ".join(sorted(packages)).encode()).hexdigest()[:12] if packages else "base"
     root = CACHE / f"{suite}-{name}"
-    with _locked(root):
+    with FileLock(root.with_suffix(".lock")):
         if not root.exists():
             partial = root.with_suffix(".partial")
             shutil.rmtree(partial, ignore_errors=True)
@@ -45,11 +45,3 @@ def debian_root(*packages, suite="bookworm"):
                 run("unshare", "--mount", "debootstrap", *options, suite, partial)
             partial.rename(root)
     return root
-
-
-@contextmanager
-def _locked(root):
-    CACHE.mkdir(parents=True, exist_ok=True)
-    with root.with_suffix(".lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        yield

@@ -5,7 +5,6 @@ compacts its topics meanwhile.
 """
 
 import asyncio
-import signal
 import time
 from collections import Counter, defaultdict
 from concurrent.futures import Future
@@ -27,7 +26,6 @@ from tests.chaos.history import EDGE, GATEWAY, HOOK_MARK, ROLES, Arrival, Backup
 from tests.chaos.verdict.subscriptions import covers
 from tests.simulation import retention, store
 from tests.simulation.kafka.inspector import Inspector
-from tests.simulation.machine.event_loop import send_signal
 from tests.simulation.machine.scheduler import Process, scheduler
 
 _QUEUEING_SECONDS = 3.0
@@ -105,11 +103,8 @@ class Backups:
             for name in names:
                 role = EDGE if name in cluster.edges else GATEWAY
                 await stopped.enter_async_context(stage.failing(role, name, "gets SIGTERM", only_delays=True))
-                node = cluster.components[name]
-                node.restart_seconds = None
-                send_signal(node.process, signal.SIGTERM)
-                async with stage.context.expecting(f"{name} to stop"):
-                    await until(lambda process=node.process: process.is_dead)
+                cluster.components[name].restart_seconds = None
+                await stage.stop(name)
             await self._take()
             for name in reversed(names):
                 cluster.components[name].restart_seconds = 1.0
@@ -206,7 +201,7 @@ class _Contents:
         unrouted, served = arrivals(self.unrouted), set()
         restored = [session("reader", False, False, arrivals(self.retained, retain=True))]
         for client, filters in _filters_by_client(history).items():
-            client_id = mount.client_id(client) if mount else client
+            client_id = context.cluster_id(client)
             # One member stands for each group.
             own, served = filters - served, served | {name for name in filters if name.startswith("$share/")}
             queue = list(self.queues[client_id])

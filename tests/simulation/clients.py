@@ -180,11 +180,6 @@ class AdministeredPlan(SubscriberPlan):
 
 
 class Administered(Subscriber):
-    @property
-    def _in_cluster(self):
-        tenant = self._context.tenant
-        return MountPoint(tenant).client_id(self.name) if tenant else self.name
-
     async def roam(self):
         await asyncio.gather(super().roam(), self._administer())
 
@@ -199,7 +194,7 @@ class Administered(Subscriber):
                 continue
             if self._choice.random() < _DISCONNECTING:
                 self._record("is disconnected by an administrator")
-                await self._command(partial(commands.send, self._in_cluster, DISCONNECT))
+                await self._command(partial(commands.send, self._context.cluster_id(self.name), DISCONNECT))
                 continue
             change = Change(*self._choice.choice(self.plan.changes), self._timeline.now())
             self._session.changes.append(change)
@@ -208,13 +203,13 @@ class Administered(Subscriber):
             change.acknowledged_at = self._timeline.now()
 
     def _send_change(self, commands, change):
-        tenant = self._context.tenant
+        tenant, client_id = self._context.tenant, self._context.cluster_id(self.name)
         filter = MountPoint(tenant).filter(change.filter) if tenant else change.filter
         if change.qos is None:
-            return commands.send(self._in_cluster, CHANGE, filters=[filter])
+            return commands.send(client_id, CHANGE, filters=[filter])
         floors = commands.newest_publishes()
         wanted = session_event.Subscription(filter, change.qos, floors=floors, by_administrator=True)
-        return commands.send(self._in_cluster, CHANGE, [wanted])
+        return commands.send(client_id, CHANGE, [wanted])
 
     async def _command(self, send):
         """Repeat it until it is carried out, as the errors advise."""

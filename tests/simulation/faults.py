@@ -18,7 +18,6 @@ from sluicemq.contracts.cluster_version import UNNUMBERED
 from sluicemq.contracts.state_record import GatewayState
 from sluicemq.contracts.trace_record import TraceSwitch, encode_switch
 from sluicemq.contracts.wall_clock import epoch_ms
-from sluicemq.formats.mount_points import MountPoint
 from sluicemq.formats.system_topics import PRESENCE
 from sluicemq.kafka_io import KafkaException
 from sluicemq.kafka_io.settings_log import SettingsLog
@@ -91,8 +90,7 @@ class Stage:
         """Of all tenants, each with its client id in the cluster."""
         for context in self._contexts:
             for session in context.history.sessions:
-                tenant = context.tenant
-                yield MountPoint(tenant).client_id(session.client) if tenant else session.client, session
+                yield context.cluster_id(session.client), session
 
     def node(self, role):
         cluster = self.cluster
@@ -102,6 +100,12 @@ class Stage:
 
     def process(self, name):
         return self.cluster.components[name].process
+
+    async def stop(self, name, number=signal.SIGTERM):
+        """Send a component a signal, and wait until that process has ended."""
+        send_signal(process := self.process(name), number)
+        async with self.context.expecting(f"{name} to stop"):
+            await until(lambda: process.is_dead)
 
     @asynccontextmanager
     async def failing(self, role, name, how, *, only_delays=False):
@@ -224,11 +228,9 @@ async def kill(stage, role):
 
 @node_fault
 async def restart(stage, role):
-    process = stage.process(name := stage.node(role))
+    name = stage.node(role)
     async with stage.failing(role, name, "gets SIGTERM", only_delays=True):
-        send_signal(process, signal.SIGTERM)
-        async with stage.context.expecting(f"{name} to stop"):
-            await until(lambda: process.is_dead)
+        await stage.stop(name)
 
 
 @node_fault
@@ -375,19 +377,17 @@ async def upgrade(stage):
         await paused.enter_async_context(stage.failing(EDGE, site, "stays at an earlier version"))
         upgrading.make_older(stage.process(site))
         for component in stopped:
-            name, process = component.name, component.process
+            name = component.name
             component.restart_seconds = None
             if name in roles:
                 how = stage.failing(roles[name], name, "gets SIGTERM", only_delays=True)
                 await paused.enter_async_context(how)
-                send_signal(process, signal.SIGTERM)
+                await stage.stop(name)
             else:
                 await paused.enter_async_context(
                     stage.failing(ROUTER if name == "router" else SINK, name, "is killed")
                 )
-                process.kill()
-            async with context.expecting(f"{name} to stop"):
-                await until(lambda process=process: process.is_dead)
+                await stage.stop(name, signal.SIGKILL)
         await asyncio.to_thread(SettingsLog(KAFKA_ADDRESS, cluster.topics).write_version, UNNUMBERED)
         cluster.launch(early := stage.node(GATEWAY))
         async with context.expecting(f"{early} to exit, because the cluster is not upgraded"):
@@ -401,10 +401,7 @@ async def upgrade(stage):
             while not await asyncio.to_thread(upgrading.is_refused, KAFKA_ADDRESS, cluster.topics, site):  # noqa: ASYNC110
                 await asyncio.sleep(1.0)
         await stage.hold(site)
-        older = stage.process(site)
-        send_signal(older, signal.SIGTERM)
-        async with context.expecting(f"{site} to stop"):
-            await until(lambda: older.is_dead)
+        await stage.stop(site)
 
 
 @background

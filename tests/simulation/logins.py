@@ -16,7 +16,6 @@ from edge.mqtt.properties import NO_PROPERTIES, Properties
 from sluicemq.contracts import session_record
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.session_event import NOT_AUTHORIZED
-from sluicemq.formats.mount_points import MountPoint
 from sluicemq.formats.system_topics import PRESENCE
 from sluicemq.identity.answers import Rules
 from sluicemq.identity.filter_rules import FILTER, WITHHOLD
@@ -123,13 +122,13 @@ class OtherLogins:
             await backend.publish(topic, b"queued", qos)
 
     async def _hand_over(self, name, holder, successor):
-        await asyncio.to_thread(self._commands.hand_over, {self._in_cluster(name): holder}, successor)
+        await asyncio.to_thread(self._commands.hand_over, {self._context.cluster_id(name): holder}, successor)
         while self._stored(name).successor != successor:  # noqa: ASYNC110 - no event
             await asyncio.sleep(0.1)
 
     def _stored(self, name):
         """The session as its owner has last committed it."""
-        key = session_record.session_key(self._in_cluster(name))
+        key = session_record.session_key(self._context.cluster_id(name))
         entries = [
             entry
             for partition in broker.topics[KafkaTopics().sessions].partitions
@@ -137,10 +136,6 @@ class OtherLogins:
             if entry.key == key
         ]
         return session_record.decode_session(entries[-1].value) if entries and entries[-1].value else None
-
-    def _in_cluster(self, name):
-        tenant = self._context.tenant
-        return MountPoint(tenant).client_id(name) if tenant else name
 
     def _node(self):
         return self._choice.choice(self._nodes)
