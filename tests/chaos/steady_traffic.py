@@ -16,6 +16,7 @@ from tests.chaos.verdict import judge
 
 GROUP = "$share/g/t"
 EVERYTHING = range(200)
+NODES = {"gw1": Node("", 1), "gw2": Node("", 2), "edge1": Node("", 3, True, (1,))}
 
 
 class Traffic:
@@ -27,8 +28,7 @@ class Traffic:
             Message("t", n, qos, 10 + n, ["gw1"], acknowledged_at=10.05 + n, delivered_at=10.1 + n)
             for n in EVERYTHING
         ]
-        nodes = {"gw1": Node("", 1), "gw2": Node("", 2), "edge1": Node("", 3, True, (1,))}
-        self.history = History(nodes, {"t": self.messages}, began_at=5, limits=Limits(**limits))
+        self.history = History(NODES, {"t": self.messages}, began_at=5, limits=Limits(**limits))
 
     def client(self, filter="t", qos=2, node="gw1", is_persistent=True, **fields):
         session = Session(f"c{len(self.history.sessions)}", is_persistent, **fields)
@@ -54,8 +54,8 @@ class Client:
         self.traffic, self.session, self.qos, self.now = traffic, session, qos, 0
 
     def connect(self, at, node="gw1"):
-        self.session.connections.append(Connection(node, at, at, self.session.is_persistent))
-        self.now = at
+        self.connection, self.now = Connection(node, at, at, self.session.is_persistent), at
+        self.session.connections.append(self.connection)
         return self
 
     def leave(self, at, how=DROPPED):

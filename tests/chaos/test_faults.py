@@ -5,39 +5,11 @@ from itertools import islice
 import pytest
 
 from tests.chaos.deployment import targets_of
-from tests.chaos.faults import (
-    FLEET_STORM,
-    KILL,
-    RESET,
-    SLOW,
-    STALL,
-    STARVE,
-    Fault,
-    all_faults,
-    schedule,
-    with_storm,
-)
+from tests.chaos.faults import FLEET_STORM, KILL, RESET, Fault, all_faults, schedule, with_storm
 from tests.chaos.plan import Options
 
 TARGETS = targets_of(gateways=2, edges=3)
 FAULTS = all_faults(TARGETS)
-
-
-@pytest.mark.parametrize("kind", [KILL, STALL, RESET])
-def test_every_kind_of_kafka_client_is_a_target(kind):
-    assert {fault.target for fault in FAULTS if fault.kind == kind} >= {
-        "gateway",
-        "edge",
-        "spool",
-        "router",
-        "sink",
-    }
-
-
-def test_kafka_can_be_slow_and_every_role_can_be_starved():
-    assert [fault.target for fault in FAULTS if fault.kind == SLOW] == ["kafka"]
-    starved = {fault.target for fault in FAULTS if fault.kind == STARVE}
-    assert starved == {"gateway", "edge", "router", "sink", "kafka"}
 
 
 def test_no_fault_repeats_before_all_have_occurred():

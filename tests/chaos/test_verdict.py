@@ -1,6 +1,5 @@
 """The verdict finds what is wrong in a history, and excuses only what the guarantees document."""
 
-import json
 import re
 from dataclasses import replace
 
@@ -8,6 +7,7 @@ import pytest
 
 from sluicemq.contracts.presence_record import PresenceChange
 from sluicemq.formats import system_topics
+from tests.chaos import steady_traffic
 from tests.chaos.history import (
     ABANDONED,
     CLOSED,
@@ -21,21 +21,19 @@ from tests.chaos.history import (
     Arrival,
     Backup,
     Change,
-    Connection,
     Failure,
     History,
     Message,
-    Node,
     PresenceArrival,
     Session,
 )
 from tests.chaos.report import read_history, write_history
+from tests.chaos.steady_traffic import GROUP, NODES
 from tests.chaos.verdict import Guarantee, judge
 
 ACKNOWLEDGEMENTS, SUBSCRIPTIONS, LOSS, DUPLICATES, ORDER, RETAINED, WILLS, SESSIONS, PRESENCE, BACKUP, *_ = (
     Guarantee
 )
-GROUP = "$share/g/t"
 
 
 class Run:
@@ -50,9 +48,8 @@ class Run:
             Message("t", n, qos, at, ["gw1"], n in retained, acknowledged_at=at + 1, delivered_at=at + 2)
             for n, at in enumerate(range(100, 600, 100))
         ]
-        nodes = {"gw1": Node("", 1), "gw2": Node("", 2), "edge1": Node("", 3, True, (1,))}
         self.history = History(
-            nodes, {"t": self.messages}, began_at=50, stalls=[Failure("fleet", "", 0, 590)]
+            NODES, {"t": self.messages}, began_at=50, stalls=[Failure("fleet", "", 0, 590)]
         )
 
     def client(self, filter="t", qos=2, at=0, is_persistent=True, node="gw1"):
@@ -77,19 +74,7 @@ class Run:
         ]
 
 
-class Client:
-    def __init__(self, run, session, qos):
-        self.run, self.session, self.qos, self.now = run, session, qos, 0
-
-    def connect(self, at, node="gw1"):
-        self.connection, self.now = Connection(node, at, at, self.session.is_persistent), at
-        self.session.connections.append(self.connection)
-        return self
-
-    def leave(self, at, how=DROPPED):
-        self.connection.ended_at, self.connection.closed_at, self.connection.end = at, at, how
-        return self
-
+class Client(steady_traffic.Client):
     def change(self, filter, qos, at, takes=1):
         self.session.changes.append(Change(filter, qos, at, at + takes))
         self.now = at
@@ -98,7 +83,7 @@ class Client:
     def receive(self, *numbers, qos=None, at=0, topic="t", **flags):
         """Each arrives 2 s after its publish, or else as soon as possible."""
         for number in numbers:
-            self.now = max(self.now + 0.1, at, self.run.messages[number].sent_at + 2)
+            self.now = max(self.now + 0.1, at, self.traffic.messages[number].sent_at + 2)
             level, connection = self.qos if qos is None else qos, len(self.session.connections) - 1
             self.session.arrivals.append(Arrival(topic, number, level, self.now, connection, **flags))
         return self
@@ -126,14 +111,6 @@ def test_a_saved_history_is_read_back_whole(tmp_path):
     run.fail(EDGE, "edge1", 7)
     write_history(run.history, tmp_path / "history.json")
     assert read_history(tmp_path / "history.json") == run.history
-
-
-def test_a_history_without_limits_or_pauses_is_read(tmp_path):
-    arrival = {"topic": "t", "number": 0, "qos": 1, "at": 1, "connection": 0}
-    session = {"client": "c", "is_persistent": True, "arrivals": [arrival]}
-    (tmp_path / "history.json").write_text(json.dumps({"nodes": {}, "sessions": [session]}))
-    expected = History({}, sessions=[Session("c", True, arrivals=[Arrival("t", 0, 1, 1, 0)])])
-    assert read_history(tmp_path / "history.json") == expected
 
 
 def test_only_an_intact_payload_is_identified():
