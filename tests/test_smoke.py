@@ -1,19 +1,21 @@
 """Each main feature, once through a real stack. tests/live has the details."""
 
 import asyncio
+from contextlib import closing
 
 import pytest
 
 import sluicemq.spark as mqtt
 from admin.stack.embedded import StackOptions
 from edge.mqtt.packets import Will
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.stores import open_store
 from tests.live.conftest import connect, topic
 from tests.live.device import device, numbered, publish_all
 from tests.live.integrations import test_session as integrations
 from tests.live.peers import eventually
 from tests.spark_session import spark_session
 from tests.stacks import disposable_stack
-from tests.upgrade.sessions import wait_until_stored
 
 __all__ = ["connect", "topic"]
 
@@ -119,7 +121,13 @@ async def test_spark_reads_messages_and_publishes_a_result(stack, connect, gatew
 async def test_a_persistent_session_resumes_from_the_store(stack, connect, gateway, edge, topic):
     """Late, because the sink is the last component to start."""
     await queue_for("sleeper", gateway, await connect(edge), topic)
-    await wait_until_stored(stack.store, PAYLOADS)
+    partition = partition_of(b"sleeper", 4)
+    with closing(open_store(stack.store)) as store:
+
+        def stored():
+            return [message.value.decode() for message in store.backlog(partition, "sleeper").messages]
+
+        await eventually(lambda: stored() == PAYLOADS, "the sink has stored the queue", 180)
     async with device(edge, "sleeper") as client:
         assert await client.take(len(PAYLOADS)) == PAYLOADS
 

@@ -12,8 +12,7 @@ from admin.stack.gateway import MqttAddress
 from bench.up import running_up
 from edge.mqtt.reason_codes import ReasonCode
 from tests.live.device import device
-from tests.live.peers import eventually
-from tests.upgrade.sessions import peer
+from tests.live.peers import eventually, peer
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 

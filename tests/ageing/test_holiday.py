@@ -25,8 +25,7 @@ from sluicemq.kafka_io.settings_log import SettingsLog
 from sluicemq.kafka_io.topics import create_topics, delete_records, list_topics, topic_setting
 from sluicemq.kafka_io.transactions import fencing_producer
 from tests.live.device import device, numbered, publish_all
-from tests.live.peers import eventually
-from tests.upgrade.sessions import SETTINGS, peer
+from tests.live.peers import eventually, peer
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(900)]
 
@@ -60,7 +59,7 @@ def options(tmp_path):
             partitions=1,
             client_partitions=1,
             kafka=KafkaConnection(broker.bootstrap),
-            gateway_settings=SETTINGS,
+            gateway_settings={"SLUICEMQ_APPLICATION_CLIENTS": "app.*"},
             archive=str(tmp_path / "archive"),
         )
 

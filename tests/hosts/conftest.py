@@ -19,7 +19,6 @@ _PROGRAMS = {
     "sysctl": "procps",
     "openssl": "openssl",
     "git": "git",
-    releases.DEBIAN_PYTHON: "python3.11-venv",
 }
 """With their Debian packages."""
 _SET_UP = STATE / "set-up"

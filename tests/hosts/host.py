@@ -12,12 +12,10 @@ from admin.stack.jars import ensure_jars
 from tests.hosts import network
 from tests.hosts.commands import run, wait_for
 from tests.hosts.debian import CACHE, debian_root
-from tests.hosts.releases import CURRENT, OPT, PREVIOUS, RUNTIME
+from tests.hosts.releases import CURRENT, OPT, PREVIOUS, PREVIOUS_RUNTIME, RUNTIME
 
-_OLDER_JAVA = "openjdk-17-jre-headless"
-"""For the previous release."""
 STATE = CACHE / "running"
-PACKAGES = (_OLDER_JAVA, "redis-server", "redis-sentinel", "haproxy", "postgresql", "prometheus")
+PACKAGES = ("redis-server", "redis-sentinel", "haproxy", "postgresql", "prometheus")
 
 _JAVA_OPTIONS = (
     "JDK_JAVA_OPTIONS=-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=128m -XX:+UseSerialGC"
@@ -58,7 +56,10 @@ class Host:
             f"--machine=sluicemq-{self.name}",
             f"--network-namespace-path={network.namespace(self.name)}",
             f"--bind-ro={ensure_jars()}/broker:/opt/kafka/libs",
-            *(f"--bind-ro={OPT / name}:/opt/{name}" for name in (RUNTIME, CURRENT, PREVIOUS)),
+            *(
+                f"--bind-ro={OPT / name}:/opt/{name}"
+                for name in (RUNTIME, CURRENT, PREVIOUS_RUNTIME, PREVIOUS)
+            ),
         ]
         # The mounts are in a namespace that ends with the host.
         run(

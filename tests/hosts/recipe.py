@@ -54,7 +54,7 @@ def set_up_kafka():
 def prepare(host):
     """Boot a host, and give it the current release with the recipe's settings."""
     host.boot()
-    select_java(host, CURRENT)
+    host.sh(f"ln -sfn /opt/{RUNTIME}/bin/java /usr/local/bin/java")
     host.sh(f"cp -r /opt/{CURRENT}/deploy .")
     follow("Settings", host)
     select_release(host, CURRENT)
@@ -63,15 +63,8 @@ def prepare(host):
 def select_release(host, release):
     """Point /opt/sluicemq at a release, and install its units. Nothing is restarted."""
     host.sh(f"ln -sfn {release} /opt/sluicemq")
-    select_java(host, release)
     host.sh("rm -r deploy/systemd; cp -r /opt/sluicemq/deploy/systemd deploy/")
     follow("Units", host)
-
-
-def select_java(host, release):
-    """The previous release runs on Debian's Java."""
-    java = f"/opt/{RUNTIME}/bin/java" if release == CURRENT else "/usr/bin/java"
-    host.sh(f"ln -sfn {java} /usr/local/bin/java")
 
 
 def add_credentials(host, command=SLUICEMQ):

@@ -19,8 +19,8 @@ CURRENT, PREVIOUS = "sluicemq-current", f"sluicemq-{LATEST}"
 """Folders of `OPT`. Each also has its release's deploy folder."""
 RUNTIME = "runtime"
 """The folder of `OPT` with Python and Java. This machine installs for the hosts, which reach no package index."""
-DEBIAN_PYTHON = "/usr/bin/python3.11"
-"""The previous release's recipe uses it."""
+PREVIOUS_RUNTIME = f"runtime-{LATEST}"
+"""The folder of `OPT` with the previous release's Python."""
 
 
 def install_runtime():
@@ -54,12 +54,14 @@ def install_previous():
         run("tar", "-xf", "source.tar", cwd=folder)
         run("env", "-u", "PYTHONPATH", sys.executable, "-m", "pip", "wheel", "--no-deps", ".", cwd=folder)
         [wheel] = Path(folder).glob("*.whl")
-        _install(Path(folder), wheel, PREVIOUS, LATEST, DEBIAN_PYTHON)
+        python = f"python={Path(folder, '.python-version').read_text().strip()}"
+        _with_opt(shutil.which("micromamba"), *CONDA_CREATE, f"--prefix=/opt/{PREVIOUS_RUNTIME}", python)
+        _install(Path(folder), wheel, PREVIOUS, LATEST, f"/opt/{PREVIOUS_RUNTIME}/bin/python")
 
 
 def _install(source, wheel, release, key, python):
     shutil.rmtree(OPT / release, ignore_errors=True)
-    script = _deployment_files(source) / "install.sh"
+    script = source / "deploy/install.sh"
     _with_opt(f"PYTHON={python}", "sh", script, f"/opt/{release}", wheel, "spark,postgresql,admin")
     _copy_deployment_files(source, release)
     (OPT / release / key).touch()
@@ -74,14 +76,9 @@ def _is_installed(wheel):
     return all(digest in installed for digest in hashes)
 
 
-def _deployment_files(source):
-    """Releases up to 0.3.0 have them in `docs`."""
-    return source / ("deploy" if (source / "deploy").exists() else "docs/deploy")
-
-
 def _copy_deployment_files(source, release):
     shutil.rmtree(OPT / release / "deploy", ignore_errors=True)
-    shutil.copytree(_deployment_files(source), OPT / release / "deploy")
+    shutil.copytree(source / "deploy", OPT / release / "deploy")
 
 
 def _with_opt(*command):

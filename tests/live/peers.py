@@ -3,7 +3,8 @@
 import asyncio
 import itertools
 import os
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
 from typing import Any
 
 from kafka.partitioner.default import murmur2
@@ -102,6 +103,17 @@ class Peer:
     def _take(self, message: Publish) -> None:
         self.inbox.append(message)
         self._came.set()
+
+
+@asynccontextmanager
+async def peer(address: MqttAddress, **fields: Any) -> AsyncIterator[Peer]:
+    """A client for the length of a block, which then drops its connection."""
+    connected = await within(Peer.connect(address, **fields))
+    try:
+        yield connected
+    finally:
+        connected.client.drop()
+        await connected.client.ended
 
 
 async def within[T](awaitable: Awaitable[T], seconds: float = TIMEOUT) -> T:

@@ -40,8 +40,7 @@ REQUIRED = {
     "a slow Kafka": "tests/slow_kafka/",
     "Spark 3.5": "tests/packaging/test_spark_wheel.py::test_a_job_reads_and_writes",
     "Spark Connect": "tests/sluicemq/spark/test_platforms.py::test_the_main_paths_work_through_connect",
-    "a stopped upgrade": f"tests/upgrade/test_upgrade.py::test_a_stopped_stack_continues_with_its_sql_stores[{LATEST}]",
-    "a rolling upgrade": f"tests/upgrade/test_rolling.py::test_a_rolling_upgrade_loses_nothing[{LATEST}]",
+    "an upgrade": f"tests/upgrade/test_releases.py::test_everything_continues[{LATEST}-killed]",
     "the wheel": "tests/packaging/test_wheel_install.py::test_a_message_reaches_every_store",
 }
 """The beginnings of the tests' ids."""

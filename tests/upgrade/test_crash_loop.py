@@ -6,8 +6,8 @@ import pytest
 
 from admin.stack.embedded import StackOptions, embedded_stack
 from tests.live.device import device, publish_all
-from tests.upgrade.release import FIFTH, Release
-from tests.upgrade.sessions import SETTINGS, peer
+from tests.live.peers import peer
+from tests.upgrade.release import Release
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 
@@ -32,7 +32,7 @@ async def receive_image(client):
 
 async def test_the_message_is_delivered_after_the_upgrade(tmp_path):
     data, store = tmp_path / "data", f"sqlite:///{tmp_path}/store.db"
-    with Release(FIFTH, tmp_path / "release", SETTINGS).stack(data, store=store) as old:
+    with Release("61346aa5").stack(data, gateways=1, store=store) as old:
         await for_each_device(old.mqtt[0], lambda client: client.subscribe("firmware", 1))
         async with peer(old.mqtt[0]) as publisher:
             await publish_all(publisher, "firmware", [IMAGE, "next"])
@@ -40,6 +40,6 @@ async def test_the_message_is_delivered_after_the_upgrade(tmp_path):
         while (data / "logs" / "router.log").read_text().count("SparkContext: Running") < 3:  # noqa: ASYNC110
             await asyncio.sleep(0.5)
 
-    with embedded_stack(StackOptions(data, gateways=1, gateway_settings=SETTINGS, store=store)) as stack:
+    with embedded_stack(StackOptions(data, gateways=1, store=store)) as stack:
         await for_each_device(stack.mqtt[0], receive_image)
         assert [part for part in stack.supervisor.names if stack.restarts(part)] == []
