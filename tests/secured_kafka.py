@@ -12,13 +12,14 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from confluent_kafka.admin import AclBinding, AclPermissionType, ResourcePatternType, ResourceType
+
 from admin.errors import PartError
 from admin.stack.kafka import SECONDS_TO_START, STARTED, broker_command, storage_command
 from admin.stack.ports import LOOPBACK, free_ports
 from admin.stack.supervisor import Part, Supervisor
 from bench.certificates import write_certificates
 from sluicemq.kafka_io import KafkaConnection, KafkaException
-from sluicemq.kafka_io.admin.acls import required_acls
 from sluicemq.kafka_io.admin.python_admin import new_python_admin
 from sluicemq.kafka_io.clients import new_admin
 
@@ -32,6 +33,23 @@ _QUICK_JIT = "-XX:TieredStopAtLevel=1"
 
 Customize = Callable[[dict[str, str]], Mapping[str, str]]
 """Given one broker's properties, returns those to add or replace."""
+
+
+def required_acls(principal: str, prefix: str) -> list[AclBinding]:
+    """What all components together need under a topic prefix, as docs/kafka.md lists it."""
+    needed = [
+        (ResourceType.TOPIC, prefix, ("READ", "WRITE", "CREATE", "DELETE", "DESCRIBE_CONFIGS")),
+        (ResourceType.GROUP, prefix, ("READ",)),
+        (ResourceType.GROUP, "sluicemq-", ("READ",)),
+        (ResourceType.TRANSACTIONAL_ID, prefix, ("WRITE",)),
+    ]
+    return [
+        AclBinding(
+            kind, name, ResourcePatternType.PREFIXED, principal, "*", operation, AclPermissionType.ALLOW
+        )
+        for kind, name, operations in needed
+        for operation in operations
+    ]
 
 
 class SecuredKafka:

@@ -91,10 +91,6 @@ class GroupDeduplication:
         self.highest[source_partition] = source_offset
         return False
 
-    def copy(self) -> GroupDeduplication:
-        """An independent copy."""
-        return GroupDeduplication(dict(self.highest))
-
     def to_text(self) -> str:
         """`<source partition>:<offset>,…`, ascending."""
         return ",".join(f"{source}:{offset}" for source, offset in sorted(self.highest.items()))

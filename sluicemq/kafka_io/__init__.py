@@ -12,10 +12,8 @@ from confluent_kafka import (
     KafkaException,
     Message,
     Producer,
-    TopicCollection,
     TopicPartition,
 )
-from confluent_kafka.admin import AdminClient, ConfigResource  # type: ignore[attr-defined]
 from confluent_kafka.cimpl import NewTopic
 
 from sluicemq.kafka_config.connection import Kafka, KafkaConnection
@@ -23,8 +21,6 @@ from sluicemq.kafka_config.connection import Kafka, KafkaConnection
 __all__ = [
     "OFFSET_BEGINNING",
     "OFFSET_END",
-    "AdminClient",
-    "ConfigResource",
     "Consumer",
     "Kafka",
     "KafkaConnection",
@@ -33,6 +29,5 @@ __all__ = [
     "Message",
     "NewTopic",
     "Producer",
-    "TopicCollection",
     "TopicPartition",
 ]

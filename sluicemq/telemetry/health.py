@@ -149,11 +149,11 @@ class Health:
             found[name] = replace(failure, since=noticed if failure.since is None else failure.since)
         return found
 
-    def failing(self, exclude: Collection[str] = ()) -> list[tuple[str, str, int]]:
+    def failing(self) -> list[tuple[str, str, int]]:
         """Run the checks; name, reason and start (ms since 1970) of each that fails. Blocks like `failures`."""
         return [
             (name, failure.reason, round(1_000 * (failure.since or 0.0)))
-            for name, failure in self.failures(exclude).items()
+            for name, failure in self.failures().items()
         ]
 
 

@@ -12,13 +12,12 @@ from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
 from sluicemq.kafka_config.errors import KafkaAccessError
 from sluicemq.kafka_config.spark import spark_options
 from sluicemq.kafka_io import KafkaConnection
-from sluicemq.kafka_io.admin.acls import required_acls
 from sluicemq.kafka_io.admin.python_admin import new_python_admin
 from sluicemq.kafka_io.clients import new_admin
 from sluicemq.kafka_io.preflight import check_access
 from sluicemq.kafka_io.topics import create_topics
 from tests.cluster.identity_provider import CLIENT_ID, CLIENT_SECRET
-from tests.secured_kafka import ADMIN, USER
+from tests.secured_kafka import ADMIN, USER, required_acls
 from tests.sluicemq.kafka_config.stores import write_pkcs12_stores
 from tests.spark_session import spark_session
 

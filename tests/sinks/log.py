@@ -9,13 +9,14 @@ from confluent_kafka.cimpl import NewTopic
 
 from sluicemq.contracts import persisted_record, publish_record
 from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
-from sluicemq.contracts.persisted_log import PendingBacklog, Repeats
+from sluicemq.contracts.persisted_log import Repeats
 from sluicemq.contracts.persisted_record import EventKind
 from sluicemq.contracts.publish_record import PublishRecord
 from sluicemq.contracts.routed_record import TOPIC, encode_id
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
 from tests.new_topics import await_leaders
+from tests.sluicemq.contracts.pending_backlog import PendingBacklog
 
 
 @dataclass

@@ -1,7 +1,7 @@
 """Imports credentials from CSV, with TBMQ's columns. A column that the file lacks keeps the stored value."""
 
 import re
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 from dataclasses import replace
 from functools import partial
 from itertools import chain
@@ -14,7 +14,6 @@ from sluicemq.identity.credentials import (
     ScramCredentials,
     ScramVerifier,
     X509Credentials,
-    check_credentials,
 )
 from sluicemq.identity.credentials_row import decode_verifiers
 from sluicemq.identity.errors import InvalidError
@@ -22,12 +21,11 @@ from sluicemq.identity.filter_rules import FILTER
 from sluicemq.identity.hash_formats import looks_like_hash, without_label
 from sluicemq.identity.imports.credentials_import import CredentialsImport, Hashing
 from sluicemq.identity.imports.csv_rows import Lines, Row, at_line, lines_of, one_of, read_rows, yes_or_no
-from sluicemq.identity.imports.disk_collections import DiskList
 from sluicemq.identity.imports.import_report import ImportReport
 from sluicemq.identity.imports.spreadsheet_cells import unescape_cell
 from sluicemq.identity.limits import NO_LIMITS, with_typed_limits
 from sluicemq.identity.mounted_rules import check_moved_rules
-from sluicemq.identity.passwords import SCRAM_MECHANISMS, check_hash, with_password
+from sluicemq.identity.passwords import SCRAM_MECHANISMS, check_hash
 from sluicemq.identity.rules import syntax_warnings
 from sluicemq.identity.stored_credentials import StoredCredentials
 from sluicemq.identity.tenant_choice import NO_CHOICE, TenantChoice
@@ -105,23 +103,6 @@ def import_credentials(
             if row.get(column)
         )
     return batch.finish(dry_run=dry_run)
-
-
-def read_credentials(lines: Iterable[str]) -> list[Credentials]:
-    """Parse the lines of a CSV file without a database, so missing columns get their defaults. Blocking.
-
-    Raises:
-        InvalidError: A line is invalid.
-    """
-    text = "\n".join(line.rstrip("\r\n") for line in lines)
-    parsed = []
-    for number, row in read_rows(text, _COLUMNS, "name", DiskList()):
-        with at_line(number):
-            parsed.append(
-                with_password(_merge(row, None, _tenant_choice(row, NO_CHOICE)), row.get("password", ""))
-            )
-            check_credentials(parsed[-1])
-    return parsed
 
 
 def _tenant_choice(row: Row, of_file: TenantChoice) -> TenantChoice:

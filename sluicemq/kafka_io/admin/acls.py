@@ -1,4 +1,4 @@
-"""The ACLs that a deployment needs, and checks for missing ones.
+"""The ACLs that an edge needs, and checks for missing ones.
 
 Only an explicit denial counts as missing: a check that times out proves nothing.
 """
@@ -10,12 +10,8 @@ from typing import NamedTuple
 
 from confluent_kafka import KafkaError, KafkaException, TopicCollection, TopicPartition
 from confluent_kafka.admin import (  # type: ignore[attr-defined]
-    AclBinding,
     AclOperation,
-    AclPermissionType,
     AdminClient,
-    ResourcePatternType,
-    ResourceType,
 )
 
 from sluicemq.contracts.kafka_topics import KafkaTopics
@@ -24,23 +20,6 @@ from sluicemq.kafka_config.timeouts import START_SECONDS
 from sluicemq.kafka_io.clients import READER_GROUP, new_consumer, new_transactional_producer
 
 _TIMEOUT = 3.0  # seconds; a broker denies at once
-
-
-def required_acls(principal: str, prefix: str) -> list[AclBinding]:
-    """What all components together need under a topic prefix, as docs/kafka.md lists it."""
-    needed = [
-        (ResourceType.TOPIC, prefix, ("READ", "WRITE", "CREATE", "DELETE", "DESCRIBE_CONFIGS")),
-        (ResourceType.GROUP, prefix, ("READ",)),
-        (ResourceType.GROUP, "sluicemq-", ("READ",)),
-        (ResourceType.TRANSACTIONAL_ID, prefix, ("WRITE",)),
-    ]
-    return [
-        AclBinding(
-            kind, name, ResourcePatternType.PREFIXED, principal, "*", operation, AclPermissionType.ALLOW
-        )
-        for kind, name, operations in needed
-        for operation in operations
-    ]
 
 
 class Grant(NamedTuple):

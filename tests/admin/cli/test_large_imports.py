@@ -12,7 +12,7 @@ from sluicemq.identity.database import open_database
 from sluicemq.identity.errors import DatabaseUnavailableError
 from sluicemq.identity.filter_rules import FILTER
 from sluicemq.identity.imports.credentials_export import export_credentials
-from sluicemq.identity.imports.credentials_file import read_credentials
+from sluicemq.identity.imports.credentials_file import import_credentials
 from sluicemq.identity.imports.csv_rows import MAX_IMPORT_BYTES
 from sluicemq.identity.passwords import hash_password
 from sluicemq.identity.patterns import MAX_PATTERN
@@ -75,12 +75,15 @@ def test_a_file_may_be_larger_than_an_upload(sluicemq, command, header, row):
 
 
 @pytest.mark.long
-def test_the_longest_exported_row_is_read():
+def test_the_longest_exported_row_is_read(sluicemq):
     rules = (FILTER + "\U000e0001" * MAX_PATTERN,) * MAX_PATTERNS  # an invisible character is exported as 12
     longest = BasicCredentials(
         name="a", client_id=";" * 65_535, username=";" * 65_535, rules=Rules(rules, rules)
     )
-    assert read_credentials(export_credentials([longest]).splitlines()) == [longest]
+    with closing(open_database(sluicemq.url)) as database:
+        repository = StoredCredentials(database)
+        import_credentials(repository, export_credentials([longest]), allow_no_password=True)
+        assert replace(repository.get("a"), id=None, revision=0) == longest
 
 
 def test_a_failed_export_leaves_no_file(sluicemq, monkeypatch):

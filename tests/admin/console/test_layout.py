@@ -6,7 +6,7 @@ from playwright.sync_api import expect
 from admin.console.navigation import MENU
 from sluicemq.identity.block_list import Block, Subject
 from sluicemq.identity.blocked import BlockedClients
-from sluicemq.identity.imports.credentials_file import read_credentials
+from sluicemq.identity.imports.credentials_file import import_credentials
 from sluicemq.identity.roles import UserRole
 from sluicemq.identity.stored_credentials import StoredCredentials
 from tests.admin.console.conftest import Console, Visit
@@ -30,7 +30,7 @@ def furnished(console: Console) -> None:
     """Add sample credentials and a blocked client."""
     rows = ["Name,Client ID,Username,Password,Pub auth rule patterns,Sub auth rule patterns\n"]
     rows += [f"room-{n},,room-{n},a-long-secret-{n},lamps/{n}/.*,lamps/{n}/set;lamps/all\n" for n in range(4)]
-    StoredCredentials(console.database).put(read_credentials(rows))
+    import_credentials(StoredCredentials(console.database), rows)
     BlockedClients(console.database).put([Block(Subject.ADDRESS, "192.0.2.99", False, "Tries passwords")])
 
 

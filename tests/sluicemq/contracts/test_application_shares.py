@@ -88,7 +88,6 @@ def test_marks_agree_with_deduplication_for_one_filter(places: list[tuple[int, i
     for place in places:
         assert marks.is_repeat(*place) is oracle.is_repeat(*place, "", "f")
         marks = GroupDeduplication.from_text(marks.to_text())
-    assert marks.copy() == marks
 
 
 @pytest.mark.parametrize("text", ["x", "1", "1:2:3", "1:x"])

@@ -10,7 +10,6 @@ from hypothesis import strategies as st
 from sluicemq.contracts.persisted_log import (
     PartitionBatch,
     PartitionFold,
-    PendingBacklog,
     Position,
     Repeats,
     join_repeats,
@@ -18,6 +17,7 @@ from sluicemq.contracts.persisted_log import (
 )
 from sluicemq.contracts.persisted_record import Event, EventKind, Message
 from sluicemq.formats.errors import RecordError
+from tests.sluicemq.contracts.pending_backlog import PendingBacklog
 
 CLIENTS = ("a", "b", "c")
 GROUP = "$share/g/f"

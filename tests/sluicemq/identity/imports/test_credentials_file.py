@@ -2,6 +2,7 @@
 
 import csv
 import io
+from dataclasses import replace
 
 import bcrypt
 import pytest
@@ -9,7 +10,7 @@ import pytest
 from sluicemq.identity.answers import ClientType, Rules
 from sluicemq.identity.credentials import BasicCredentials, Credentials, ScramCredentials, X509Credentials
 from sluicemq.identity.errors import EntryExistsError, InvalidError
-from sluicemq.identity.imports.credentials_file import import_credentials, read_credentials
+from sluicemq.identity.imports.credentials_file import import_credentials
 from sluicemq.identity.imports.credentials_import import CredentialsImport
 from sluicemq.identity.imports.csv_rows import read_rows
 from sluicemq.identity.passwords import hash_password, is_password
@@ -18,22 +19,29 @@ from sluicemq.identity.stored_credentials import StoredCredentials
 SECRET = "s3cret-pw"
 
 
-def read(*lines: str) -> list[Credentials]:
-    """Parse these lines."""
-    return read_credentials(io.StringIO("\n".join(lines), newline=""))
+@pytest.fixture
+def read(database):
+    """Imports lines, and returns the stored credentials by name, without what the database adds."""
+
+    def read(*lines: str) -> list[Credentials]:
+        repository = StoredCredentials(database)
+        import_credentials(repository, "\n".join(lines), allow_no_password=True)
+        return [replace(credentials, id=None, revision=0) for credentials in repository.list()]
+
+    return read
 
 
-def test_tbmq_columns_are_accepted() -> None:
-    first, second = read(
+def test_tbmq_columns_are_accepted(read) -> None:
+    manager, sensor = read(
         "Name,Client type,Client ID,Username,Password,Sub auth rule patterns,Pub auth rule patterns,Description",
         f"Sensor,DEVICE,sensor-01,user-01,{SECRET},sensors/1/data;sensors/all/.*,sensors/1/cmd,a sensor",
         "Manager,APPLICATION,manager-01,,,,alerts/.*,",
     )
-    assert isinstance(first, BasicCredentials)
-    assert is_password(SECRET.encode(), first.password_hash or "")
-    assert (first.client_id, first.username) == ("sensor-01", "user-01")
-    assert first.rules == Rules(("sensors/1/cmd",), ("sensors/1/data", "sensors/all/.*"))
-    assert second == BasicCredentials(
+    assert isinstance(sensor, BasicCredentials)
+    assert is_password(SECRET.encode(), sensor.password_hash or "")
+    assert (sensor.client_id, sensor.username) == ("sensor-01", "user-01")
+    assert sensor.rules == Rules(("sensors/1/cmd",), ("sensors/1/data", "sensors/all/.*"))
+    assert manager == BasicCredentials(
         name="Manager",
         client_type=ClientType.APPLICATION,
         client_id="manager-01",
@@ -54,7 +62,7 @@ def test_a_spreadsheet_reads_alike_in_any_dialect(separator, above, notes, quoti
     assert [row for _, row in rows] == [{"name": "pump", "password": "a,b;c|d"}]
 
 
-def test_each_kind() -> None:
+def test_each_kind(read) -> None:
     basic, exact, pattern, scram = read(
         "\ufeffkind,NAME,client_id,username,password,common-name,common name is pattern",
         f'basic,"a, b",c,,"{SECRET}""x",,',
@@ -140,7 +148,7 @@ def test_an_import_does_not_undo_a_concurrent_change(database):
     assert [credentials.rules for credentials in repository.list()] == [Rules((), ())]
 
 
-def test_a_label_before_a_hash_is_removed():
+def test_a_label_before_a_hash_is_removed(read):
     blowfish, argon2 = bcrypt.hashpw(b"pw", bcrypt.gensalt(4, b"2a")).decode(), hash_password(b"pw")
     for bare, labels in (
         (blowfish, ("{bcrypt}", "{CRYPT}", "{BLF-CRYPT}", "bcrypt$")),
