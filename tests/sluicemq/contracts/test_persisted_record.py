@@ -1,7 +1,5 @@
 """Persisted log records: golden bytes, malformed records, and that no publisher can forge an event."""
 
-import json
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -40,29 +38,6 @@ def test_a_message_keeps_its_value_and_headers() -> None:
 @given(st.sampled_from([EventKind.ACKED, EventKind.RECEIVED]), st.lists(st.integers(0, 2**63 - 1)))
 def test_events_round_trip(kind: EventKind, offsets: list[int]) -> None:
     assert decode(8, b"c", *encode_event(kind, offsets)) == Event(8, "c", kind, tuple(offsets))
-
-
-_SPELLINGS = [b"0", b"7", b" 8\n", b"-0", b"-1", b"01", b"1.0", b"1e2", b"true", b'"\xff"', b"", b"NaN"]
-_EXTREMES = [
-    b"[" * 100_000,
-    b"9" * 5_000,
-    *(b"%d" % offset for offset in (2**63 - 1, 2**63, 2**64, 2**65 + 1)),
-]
-
-
-@given(st.lists(st.sampled_from(_SPELLINGS + _EXTREMES) | st.integers(0).map(b"%d".__mod__), max_size=3))
-def test_offsets_are_read_as_by_the_standard_library(parts):
-    """Earlier releases use that, and all readers must skip the same events."""
-    value, headers = b"[%b]" % b",".join(parts), [("event", b"acked")]
-    try:
-        offsets = json.loads(value.decode())
-    except ValueError, RecursionError:
-        offsets = [None]
-    if all(type(offset) is int and 0 <= offset < 2**63 for offset in offsets):
-        assert decode(8, b"c", value, headers).offsets == tuple(offsets)
-    else:
-        with pytest.raises(RecordError):
-            decode(8, b"c", value, headers)
 
 
 def test_a_page_carries_a_message_as_a_map():

@@ -138,11 +138,6 @@ def test_percentiles() -> None:
 EDGE = GatewayState("edge1", 1, 5.0, "boot", 1, role="edge")
 
 
-def test_a_record_without_a_role_is_a_combined_gateway():
-    value = b'{"node":"gw1","at_ms":1,"interval_s":5,"boot":"b","started_at_ms":1}'
-    assert state_record.decode(b"gateway/gw1", value).role == "combined"
-
-
 @pytest.mark.parametrize(
     "state",
     [

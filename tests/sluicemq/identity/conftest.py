@@ -6,16 +6,8 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from sluicemq.identity.database import Database, open_database
+from tests.sluicemq.clock import Clock
 from tests.sluicemq.stores.servers import MARIADB, POSTGRESQL, StoreServer, running
-
-
-class Clock:
-    """A manually advanced clock."""
-
-    now = 1_700_000_000.0
-
-    def __call__(self) -> float:
-        return self.now
 
 
 @pytest.fixture(autouse=True)

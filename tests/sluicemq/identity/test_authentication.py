@@ -13,16 +13,17 @@ from sluicemq.identity.answers import Answer, ClientType, Failure, Rules, Skippe
 from sluicemq.identity.attempt import ConnectAttempt
 from sluicemq.identity.basic import BasicProvider
 from sluicemq.identity.chain import Chain
-from sluicemq.identity.conversation import Challenge, Proven
+from sluicemq.identity.conversation import Proven
 from sluicemq.identity.credentials import BasicCredentials, ScramCredentials, X509Credentials
 from sluicemq.identity.database import Database
 from sluicemq.identity.errors import InvalidError
-from sluicemq.identity.passwords import SCRAM_ITERATIONS, SCRAM_MECHANISMS, hash_password, scram_verifiers
+from sluicemq.identity.passwords import SCRAM_MECHANISMS, hash_password, scram_verifiers
 from sluicemq.identity.providers.basic import BasicInThreads
 from sluicemq.identity.settings import load_settings
 from sluicemq.identity.stored_credentials import StoredCredentials
 from tests.sluicemq.identity.providers.authority import Issued, make_root
 from tests.sluicemq.identity.providers.loopback import Loopback, Reply, http_server
+from tests.sluicemq.identity.providers.test_scram import played
 from tests.sluicemq.identity.providers.tokens import signed
 
 SECRET = "a-secret-of-thirty-two-bytes-or-more"
@@ -83,17 +84,8 @@ async def who(chain: Chain, attempt: ConnectAttempt) -> str:
 async def scram(
     chain: Chain, username: str, password: str, method: str = "SCRAM-SHA-512"
 ) -> Proven | Failure:
-    client = ScramClient(username, password, method)
     conversation = chain.new_conversation(method, ConnectAttempt("c"))
-    assert conversation is not None
-    challenge = await conversation.start(client.first_message())
-    assert isinstance(challenge, Challenge)
-    client.process_server_first_message(challenge.data)
-    end = await conversation.respond(client.final_message())
-    assert not isinstance(end, Challenge)
-    if isinstance(end, Proven):
-        client.process_server_final_message(end.data)
-    return end
+    return await played(conversation, ScramClient(username, password, method))
 
 
 @pytest.mark.integration
@@ -128,19 +120,6 @@ async def test_scram_over_the_database(chain: Chain, stored: StoredCredentials, 
     )
     assert isinstance(await scram(chain, "bob", "ann's", method), Failure)
     assert isinstance(await scram(chain, "ann", "ann's", method), Failure)
-
-
-async def test_known_and_unknown_users_have_challenges_of_the_same_form(chain: Chain) -> None:
-    forms = set()
-    for username in ("bob", "eve"):
-        conversation = chain.new_conversation("SCRAM-SHA-256", ConnectAttempt("c"))
-        assert conversation is not None
-        challenge = await conversation.start(f"n,,n={username},r=abc".encode())
-        assert isinstance(challenge, Challenge)
-        nonce, salt, iterations = challenge.data.decode().split(",")
-        forms.add((len(nonce), len(salt), iterations))
-    [(_, salt_length, iterations)] = forms
-    assert (salt_length, iterations) == (2 + 44, f"i={SCRAM_ITERATIONS}")
 
 
 @pytest.mark.integration

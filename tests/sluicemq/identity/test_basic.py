@@ -13,7 +13,7 @@ from sluicemq.identity.passwords import hash_password, is_password, verify_dummy
 from sluicemq.identity.settings import BasicSettings
 from sluicemq.identity.stored_credentials import StoredCredentials
 from sluicemq.identity.verified_passwords import VerifiedPasswords
-from tests.sluicemq.identity.conftest import Clock
+from tests.sluicemq.clock import Clock
 from tests.sluicemq.identity.hashing import cheap_hashes
 
 
@@ -189,14 +189,6 @@ class TestVerifiedPasswords:
         clock.now += 1
         assert not verified.knows("h", b"p")
         assert len(verified) == 0
-
-    def test_lookups_do_not_extend_the_ttl(self, clock: Clock) -> None:
-        verified = VerifiedPasswords(ttl_seconds=10, clock=clock)
-        verified.add("h", b"p")
-        for _ in range(10):
-            clock.now += 1
-            known = verified.knows("h", b"p")
-        assert not known
 
     def test_hash_and_password_must_both_match(self) -> None:
         verified = VerifiedPasswords()

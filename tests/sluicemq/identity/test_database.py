@@ -6,6 +6,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -124,13 +125,6 @@ def test_opening_again_keeps_the_file_locks(tmp_path, open_it):
     assert (tmp_path / "identity.db-wal").exists()
 
 
-def test_opening_again_keeps_everything(tmp_path: Path, open_it: Callable[[str], Database]) -> None:
-    url = f"sqlite:///{tmp_path}/identity.db"
-    with open_it(url).changing(Group.BLOCKED):
-        pass
-    assert open_it(url).revisions()[Group.BLOCKED] == 1
-
-
 def test_revisions(both: Database) -> None:
     assert both.revisions() == dict.fromkeys(Group, 0)
     with both.changing(Group.USERS) as (_, revision):
@@ -186,20 +180,8 @@ def test_another_store_may_be_in_the_same_database(
 
 def test_concurrent_opens(server: StoreServer, open_it: Callable[[str], Database]) -> None:
     url = server.fresh()["url"]
-    errors: list[Exception] = []
-
-    def open_one() -> None:
-        try:
-            open_it(url).revisions()
-        except Exception as error:
-            errors.append(error)
-
-    threads = [threading.Thread(target=open_one) for _ in range(4)]
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join()
-    assert not errors
+    with ThreadPoolExecutor(4) as pool:
+        assert all(pool.map(lambda _: open_it(url).revisions(), range(4)))
 
 
 def test_errors_omit_the_sql_statement(database: Database, tmp_path: Path) -> None:

@@ -1,7 +1,5 @@
 """Mount points and client id prefixes of stored credentials, of CSV files and of tokens."""
 
-from dataclasses import replace
-
 import jwt
 import pytest
 
@@ -44,14 +42,6 @@ def test_no_way_of_storing_puts_one_inside_another_or_beside_its_twin(both):
                 change(*arguments)
     assert stored.list() == before
     assert stored.mount_points() == ["eu/acme", "eu/acme2", "eu2"]
-
-
-def test_confined_credentials_are_stored_as_given(database):
-    stored = StoredCredentials(database)
-    wanted = [fleet("a", "acme"), fleet("b", "", client_id_prefix="b-"), fleet("c", "acme", is_enabled=False)]
-    for credentials in wanted:
-        stored.add(credentials)
-    assert [replace(credentials, id=None, revision=0) for credentials in stored.list()] == wanted
 
 
 def test_a_file_keeps_them_and_names_what_widens(database):

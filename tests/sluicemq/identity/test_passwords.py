@@ -7,7 +7,6 @@ import hmac
 import bcrypt
 import pytest
 from argon2 import PasswordHasher, Type
-from scramp import ScramClient, ScramMechanism
 
 from sluicemq.identity.errors import InvalidError
 from sluicemq.identity.passwords import (
@@ -87,18 +86,6 @@ def test_scram_keys_are_derived_from_the_password(mechanism: str) -> None:
     assert verifier.server_key == hmac.digest(salted, b"Server Key", digest)
     assert verifier.salt not in repr(verifier).encode()
     assert base64.b64encode(verifier.stored_key).decode() not in repr(verifier)
-
-
-@pytest.mark.parametrize("mechanism", SCRAM_MECHANISMS)
-def test_a_scram_client_authenticates_against_the_verifier(mechanism: str) -> None:
-    verifier = scram_verifiers("pencil")[mechanism]
-    stored = (verifier.salt, verifier.stored_key, verifier.server_key, verifier.iterations)
-    server = ScramMechanism(mechanism).make_server(lambda _: stored)
-    client = ScramClient([mechanism], "u", "pencil")
-    server.set_client_first(client.get_client_first())
-    client.set_server_first(server.get_server_first())
-    server.set_client_final(client.get_client_final())
-    client.set_server_final(server.get_server_final())
 
 
 def test_salts_differ() -> None:

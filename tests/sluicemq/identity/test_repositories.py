@@ -1,6 +1,6 @@
 """The repositories, on each kind of database."""
 
-import threading
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 import pytest
@@ -28,7 +28,7 @@ from sluicemq.identity.shared_subscriptions import SharedSubscription, SharedSub
 from sluicemq.identity.stored_credentials import StoredCredentials
 from sluicemq.identity.unauthorized import LONGEST, Unauthorized, UnauthorizedClients
 from sluicemq.identity.users import Users
-from tests.sluicemq.identity.conftest import Clock
+from tests.sluicemq.clock import Clock
 
 pytestmark = pytest.mark.integration
 
@@ -172,23 +172,12 @@ class TestCredentials:
         assert credentials.by_ids([first.id or 0]) == {}
 
     def test_concurrent_writers(self, both: Database, credentials: StoredCredentials) -> None:
-        errors: list[Exception] = []
-
         def write(writer: int) -> None:
-            try:
-                for number in range(5):
-                    credentials.add(
-                        X509Credentials(name=f"{writer}.{number}", common_name=f"{writer}.{number}")
-                    )
-            except Exception as error:
-                errors.append(error)
+            for number in range(5):
+                credentials.add(X509Credentials(name=f"{writer}.{number}", common_name=f"{writer}.{number}"))
 
-        threads = [threading.Thread(target=write, args=(writer,)) for writer in range(4)]
-        for thread in threads:
-            thread.start()
-        for thread in threads:
-            thread.join()
-        assert not errors
+        with ThreadPoolExecutor(4) as pool:
+            list(pool.map(write, range(4)))
         assert sorted(found.revision for found in credentials.list()) == list(range(1, 21))
         assert both.revisions()[Group.CREDENTIALS] == 20
 
@@ -385,19 +374,11 @@ class TestUnauthorized:
     def test_concurrent_attempts_are_all_counted(self, both: Database, clock: Clock) -> None:
         listed = UnauthorizedClients(both)
         now = int(clock.now * 1000)
-        errors: list[Exception] = []
 
         def record(names: str) -> None:
-            try:
-                for _ in range(5):
-                    listed.record(Unauthorized(name, "a", None, "r", now) for name in names)
-            except Exception as error:
-                errors.append(error)
+            for _ in range(5):
+                listed.record(Unauthorized(name, "a", None, "r", now) for name in names)
 
-        threads = [threading.Thread(target=record, args=(names,)) for names in ("abcde", "edcba", "cabde")]
-        for thread in threads:
-            thread.start()
-        for thread in threads:
-            thread.join()
-        assert not errors
+        with ThreadPoolExecutor(3) as pool:
+            list(pool.map(record, ("abcde", "edcba", "cabde")))
         assert [block.attempts for block in listed.list()] == [15] * 5

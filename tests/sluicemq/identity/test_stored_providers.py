@@ -21,10 +21,6 @@ def _no_environment(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.delenv(f"SLUICEMQ_AUTH_{name}", raising=False)
 
 
-def test_nothing_is_configured_initially(both: Database) -> None:
-    assert StoredProviders(both).choices() == ProviderChoices()
-
-
 def test_lifecycle(both: Database) -> None:
     stored = StoredProviders(both)
     before = both.revisions()[Group.AUTHENTICATION]

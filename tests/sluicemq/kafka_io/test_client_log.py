@@ -11,6 +11,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
 
 from sluicemq.kafka_io.client_log import LOGGED, QUIET, SUPPRESS_SECONDS, KafkaLog
 from sluicemq.kafka_io.transactions import fencing_producer, transaction
+from tests.sluicemq.clock import Clock
 from tests.sluicemq.kafka_io.mock_cluster import MockCluster
 
 PRODUCE, END_TRANSACTION = 0, 26
@@ -26,16 +27,6 @@ def lines(caplog: pytest.LogCaptureFixture) -> Lines:
     """Returns the lines of this thread. In another, an earlier test's lookup may still wait for its brokers."""
     caplog.set_level(logging.INFO, "sluicemq.kafka_io.client_log")
     return lambda: [record.getMessage() for record in caplog.records if record.thread == get_ident()]
-
-
-class Clock:
-    """A manual clock."""
-
-    def __init__(self) -> None:
-        self.now = 1_000.0
-
-    def __call__(self) -> float:
-        return self.now
 
 
 class Heard(KafkaLog):

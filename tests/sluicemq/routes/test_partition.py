@@ -10,7 +10,7 @@ import pyarrow as pa  # type: ignore[import-untyped]
 import pytest
 from confluent_kafka import Producer
 
-from sluicemq.contracts.kafka_topics import subscription_partition
+from sluicemq.contracts.kafka_topics import KafkaTopic, subscription_partition
 from sluicemq.contracts.subscription_record import SubscriptionRecord, encode_key, encode_value
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.routes import kafka as route_kafka
@@ -53,6 +53,18 @@ def rows(table: RoutePartition, shapes: list[str] | None = None) -> tuple[set[tu
     [version] = {r["table_version"] for r in found}
     assert [r["kind"] for r in found if r["route_key"] == PROBE_KEY] == ["probe"]
     return {(r["route_key"], r["node"]) for r in found if r["route_key"] != PROBE_KEY}, version
+
+
+def recreate(broker: Broker, topic: KafkaTopic) -> None:
+    """Creation fails until Kafka has finished the deletion."""
+    broker.delete(topic.name)
+    until = time.monotonic() + TIMEOUT
+    while True:
+        try:
+            broker.create(topic)
+            return
+        except Exception:
+            assert time.monotonic() < until
 
 
 def snapshot_file(table: RoutePartition) -> Path:
@@ -157,15 +169,8 @@ def test_a_topic_that_was_created_again_is_another_topic(broker: Broker, table: 
     broker.subscribe("c1", "a", "n1")
     broker.flush()
     assert rows(table) == ({("a", "n1")}, 1)
-    broker.delete(broker.topics.subscriptions)
     again = broker.topics.shared(2, 2)[1]
-    until = time.monotonic() + TIMEOUT
-    while True:
-        try:
-            broker.create(again)
-            break
-        except Exception:
-            assert time.monotonic() < until
+    recreate(broker, again)
     await_empty(broker.bootstrap, again)
     broker.subscribe("c2", "a", "n2")
     broker.flush()
@@ -297,20 +302,13 @@ def test_gaps_of_compaction_and_transactions(kafka: LiveKafka, broker: Broker, s
     """The log ends with a transaction marker, aborted records are missing, compaction has removed most of it."""
     topics = broker.topics
     subscriptions = topics.shared(2, 2)[1]
-    broker.delete(topics.subscriptions)
     fast = {
         **subscriptions.config,
         "segment.ms": "100",
         "min.cleanable.dirty.ratio": "0.001",
         "min.compaction.lag.ms": "0",
     }
-    until = time.monotonic() + TIMEOUT
-    while True:
-        try:
-            broker.create(type(subscriptions)(subscriptions.name, 2, fast))
-            break
-        except Exception:
-            assert time.monotonic() < until
+    recreate(broker, KafkaTopic(subscriptions.name, 2, fast))
     broker.create_nodes("n1", "n2")
     table = RoutePartition(kafka.bootstrap, topics, P, snapshot_dir)
     producer = Producer({"bootstrap.servers": kafka.bootstrap, "transactional.id": topics.prefix})

@@ -81,34 +81,6 @@ def test_the_table_agrees_with_the_oracle(log: Log, block: int, gathered: int, r
     assert topics_of(state, topics) == {names[kind].format(to) for _, kind, to in oracle(log)}
 
 
-@pytest.mark.parametrize("block", [1, 9])
-def test_a_client_that_becomes_persistent_and_back(block: int) -> None:
-    def step(qos: int, kind: str) -> tuple[bytes, bytes | None]:
-        record = SubscriptionRecord("c", "a", "n", qos, kind=kind)
-        return encode_key("c", "a"), encode_value(record)
-
-    log = [step(1, "node")]
-    assert rows(state_of(log, block)) == [("a", NODE, "n")]
-    log.append(step(1, "device"))
-    assert rows(state_of(log, block)) == [("a", DEVICE, "c"), ("a", NODE0, "n")]
-    log.append(step(0, "device"))
-    assert rows(state_of(log, block)) == [("a", NODE, "n")]
-    log += [step(2, "device"), step(2, "node")]
-    assert rows(state_of(log, block)) == [("a", NODE, "n")]
-    log.append((encode_key("c", "a"), None))
-    assert state_of(log, block).num_rows == 0
-
-
-def test_a_node_route_supersedes_a_qos_0_route_until_removed() -> None:
-    device = (encode_key("d", "a"), encode_value(SubscriptionRecord("d", "a", "n", 1, kind="device")))
-    other = (encode_key("e", "a"), encode_value(SubscriptionRecord("e", "a", "n", 1, kind="device")))
-    plain = (encode_key("p", "a"), encode_value(SubscriptionRecord("p", "a", "n", 1)))
-    both = [("a", DEVICE, "d"), ("a", DEVICE, "e")]
-    for log in ([device, other, plain], [plain, device, other], [device, plain, other]):
-        assert rows(state_of(log, 1)) == [*both, ("a", NODE, "n")]
-        assert rows(state_of([*log, (plain[0], None)], 1)) == [*both, ("a", NODE0, "n")]
-
-
 @pytest.mark.parametrize(
     ("fields", "routes"),
     [

@@ -6,16 +6,8 @@ from typing import Any
 import pytest
 
 from sluicemq.stores import Limits, Store, open_store
+from tests.sluicemq.clock import Clock
 from tests.sluicemq.stores.servers import POSTGRESQL, REDIS_CLUSTER, StoreServer, running
-
-
-class Clock:
-    """A manually advanced clock."""
-
-    now = 1_700_000_000.0
-
-    def __call__(self) -> float:
-        return self.now
 
 
 @pytest.fixture(scope="session", params=["redis", REDIS_CLUSTER, "sqlite", POSTGRESQL])

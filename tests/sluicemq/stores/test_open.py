@@ -21,7 +21,7 @@ from sluicemq.stores.open import shown
 from sluicemq.stores.redis_client import _master
 from sluicemq.stores.tables import METADATA
 from tests.sluicemq.stores.rows import message, offsets, write
-from tests.sluicemq.stores.servers import PASSWORD, POSTGRESQL, eventually, free_port, running
+from tests.sluicemq.stores.servers import PASSWORD, POSTGRESQL, free_port, listening, running
 
 
 @pytest.mark.parametrize(
@@ -93,17 +93,11 @@ def test_the_master_is_found_by_sentinels(tmp_path: Path) -> None:
             f"bind 127.0.0.1\nport {port}\ndir {tmp_path}\n"
             f"sentinel monitor main 127.0.0.1 {master_port} 1\nsentinel auth-pass main {PASSWORD}\n"
         )
-        sentinel = subprocess.Popen(
-            [str(get_binary_path()), str(config), "--sentinel"], stdout=subprocess.DEVNULL
-        )
-        try:
-            store = _opened(f"redis+sentinel://:{PASSWORD}@127.0.0.1:{port}/main")
+        with listening([get_binary_path(), config, "--sentinel"], port, stdout=subprocess.DEVNULL):
+            store = open_store(f"redis+sentinel://:{PASSWORD}@127.0.0.1:{port}/main")
             write(store, message(0))
             assert offsets(store) == [0]
             store.close()
-        finally:
-            sentinel.terminate()
-            sentinel.wait()
 
 
 def test_a_timeout_under_sentinel_is_not_retried_at_the_same_address(monkeypatch) -> None:
@@ -126,31 +120,12 @@ def test_a_timeout_under_sentinel_is_not_retried_at_the_same_address(monkeypatch
     assert attempts == [3]
 
 
-def _opened(url: str) -> Store:
-    found: list[Store] = []
-
-    def opens() -> bool:
-        try:
-            found.append(open_store(url))
-        except StoreUnavailableError:
-            return False
-        return True
-
-    eventually(opens)
-    return found[0]
-
-
 @pytest.mark.parametrize("kind", ["sqlite", POSTGRESQL])
 def test_concurrent_table_creation(kind: str) -> None:
     with running(kind) as server:
         arguments = server.fresh()
-        opened: list[Store] = []
-        threads = [threading.Thread(target=lambda: opened.append(open_store(**arguments))) for _ in range(4)]
-        for thread in threads:
-            thread.start()
-        for thread in threads:
-            thread.join()
-        assert len(opened) == 4
+        with ThreadPoolExecutor(4) as pool:
+            opened = list(pool.map(lambda _: open_store(**arguments), range(4)))
         write(opened[0], message(0))
         assert offsets(opened[3]) == [0]
         for store in opened:

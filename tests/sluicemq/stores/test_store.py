@@ -24,7 +24,7 @@ from sluicemq.stores import (
     stored_headers,
 )
 from tests.seeds import examples
-from tests.sluicemq.stores.conftest import Clock
+from tests.sluicemq.clock import Clock
 from tests.sluicemq.stores.rows import (
     HEADERS,
     acked,

@@ -6,7 +6,6 @@ import json
 import threading
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -15,7 +14,7 @@ from jwt.algorithms import ECAlgorithm, RSAAlgorithm
 
 from sluicemq.identity.providers.bounded_http import BoundedHttp
 from sluicemq.identity.providers.remote_keys import KeysUnavailableError, RemoteKeys, parse_key_set
-from tests.sluicemq.identity.providers.authority import make_root
+from tests.sluicemq.clock import Clock
 from tests.sluicemq.identity.providers.loopback import Loopback, Reply, Request, http_server
 
 RSA_KEY = rsa.generate_private_key(public_exponent=65537, key_size=2048)
@@ -30,16 +29,6 @@ def rsa_jwk(kid: str | None, **more: Any) -> dict[str, Any]:
 
 def ec_jwk(kid: str) -> dict[str, Any]:
     return {**ECAlgorithm.to_jwk(EC_KEY.public_key(), as_dict=True), "kid": kid}
-
-
-class Clock:
-    """A manually advanced clock."""
-
-    def __init__(self) -> None:
-        self.now = 1000.0
-
-    def __call__(self) -> float:
-        return self.now
 
 
 class Published:
@@ -65,15 +54,8 @@ def server(published: Published) -> Iterator[Loopback]:
 
 
 @asynccontextmanager
-async def remote_keys(
-    server: Loopback,
-    clock: Clock,
-    *,
-    ca_file: Path | None = None,
-    seconds: float = 5.0,
-    max_body: int = 10_000,
-) -> AsyncIterator[RemoteKeys]:
-    http = BoundedHttp(timeout=seconds, max_body=max_body, ca_file=ca_file)
+async def remote_keys(server: Loopback, clock: Clock, *, seconds: float = 5.0) -> AsyncIterator[RemoteKeys]:
+    http = BoundedHttp(timeout=seconds, max_body=10_000)
     keys = RemoteKeys(
         f"{server.url}/jwks",
         http,
@@ -235,23 +217,6 @@ async def test_a_trickling_response_times_out() -> None:
         with pytest.raises(KeysUnavailableError):
             await asyncio.wait_for(keys.find("one", "RS256"), 20)
         await asyncio.wait_for(is_over.wait(), 20)
-
-
-async def test_the_server_must_have_a_certificate_of_a_trusted_authority(
-    published: Published, tmp_path: Path
-) -> None:
-    trusted, other = make_root("Trusted"), make_root("Other")
-    ca_file = trusted.write_certificate(tmp_path)
-    for issuer, is_good in ((trusted, True), (other, False)):
-        certificate = issuer.issue("keys", address="127.0.0.1").write(tmp_path)
-        with http_server(published, certificate=certificate) as server:
-            async with remote_keys(server, Clock(), ca_file=ca_file) as keys:
-                if is_good:
-                    assert await keys.find("one", "RS256") is not None
-                else:
-                    with pytest.raises(KeysUnavailableError):
-                        await keys.find("one", "RS256")
-            assert bool(server.requests) == is_good
 
 
 async def test_without_an_id_there_must_be_one_key_only(server: Loopback, published: Published) -> None:

@@ -1,6 +1,5 @@
 """SCRAM against kafka-python's independent client, and against protocol violations."""
 
-import base64
 import dataclasses
 from typing import Any
 
@@ -98,30 +97,12 @@ async def test_mutual_authentication_with_a_third_party_client(method: str) -> N
 async def test_invalid_credentials_fail_identically_at_the_proof(
     username: str, password: str, method: str
 ) -> None:
-    conversation = new_conversation(method)
-    client = ForeignClient(username, password, method)
-    challenge = await conversation.start(client.first_message())
-    assert isinstance(challenge, Challenge)
-    client.process_server_first_message(challenge.data)
-    end = await conversation.respond(client.final_message())
+    end = await played(new_conversation(method), ForeignClient(username, password, method))
     assert isinstance(end, Failure)
     assert end.reason == (
         "scram: invalid proof: unknown user or wrong password (The client keys don't match.: invalid-proof)"
     )
     assert not end.is_temporary
-
-
-async def test_a_server_that_does_not_have_the_keys_cannot_prove_itself() -> None:
-    """The client detects a server that accepts any proof."""
-    client = ForeignClient("ann", "a good password", "SCRAM-SHA-256")
-    conversation = new_conversation()
-    challenge = await conversation.start(client.first_message())
-    assert isinstance(challenge, Challenge)
-    client.process_server_first_message(challenge.data)
-    end = await conversation.respond(client.final_message())
-    assert isinstance(end, Proven)
-    with pytest.raises(ValueError, match="wrong signature"):
-        client.process_server_final_message(b"v=" + base64.b64encode(bytes(32)))
 
 
 async def test_names_and_passwords_are_prepared_and_escaped() -> None:

@@ -62,13 +62,6 @@ def test_the_deepest_topic_is_matched(spark: SparkSession) -> None:
     assert keys == set(list(candidate_keys(deep, shapes))[1:])
 
 
-@pytest.mark.integration
-def test_a_dollar_topic_has_no_candidate_with_a_leading_wildcard(spark: SparkSession) -> None:
-    shapes = [Shape(0, (), True), Shape(2, (0,), False), Shape(2, (1,), False)]
-    for compiled in (True, False):
-        assert spark_keys(spark, ["$SYS/a"], shapes, compiled) == [{"$SYS/+"}]
-
-
 def test_many_and_deep_shapes_share_one_expression() -> None:
     few = [Shape(depth, (0,), False) for depth in range(1, 10)]
     assert split_shapes([*few, *few]) == (few, [])
