@@ -18,9 +18,6 @@ class KeyedRates:
         self._older: set[Rate] = set()
         self._turn_at = float("-inf")
 
-    def __len__(self) -> int:
-        return len(self._rates)
-
     def of(self, key: str, now: float) -> Rate:
         """A key's rate. It is kept at least while the caller references it."""
         rate = self._rates.get(key)

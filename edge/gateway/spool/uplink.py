@@ -4,7 +4,6 @@ Records that are not spooled wait in memory for the messages published before th
 read therefore follows the client's messages, as it does without a spool (I9, I15).
 """
 
-import time
 from collections import deque
 from typing import override
 
@@ -33,16 +32,8 @@ class SpoolingUplink(UplinkWriter):
         self._drain: Drain | None = None
         self._epoch = 0
         self._sent = spool.backlog.forwarded
-        self._queue: deque[tuple[int, float, UplinkRecord]] = deque()
-        """Each record with the sequence number of the message that it follows, and the time it was queued."""
-
-    @property
-    def stalled_for(self) -> float:
-        """Seconds for which the oldest record has waited behind the spool. Any thread may read it."""
-        try:
-            return time.monotonic() - self._queue[0][1]
-        except IndexError:
-            return 0.0
+        self._queue: deque[tuple[int, UplinkRecord]] = deque()
+        """Each record with the sequence number of the message that it follows."""
 
     def start(self) -> None:
         """Forward the spool from its oldest message on, once a coordinator has answered `Join`."""
@@ -54,7 +45,7 @@ class SpoolingUplink(UplinkWriter):
         """End the incarnation. What is spooled goes to the next one; all else that waits is settled with `FENCED`."""
         self._stop_drain()
         self._spool.has_delay_room = self._spool.has_retained_room = True  # nobody is left to ask
-        waiting = [*self._uncommitted.values(), *(queued.done for _, _, queued in self._queue if queued.done)]
+        waiting = [*self._uncommitted.values(), *(queued.done for _, queued in self._queue if queued.done)]
         self._uncommitted.clear()
         self._queue.clear()
         for done in waiting:
@@ -94,14 +85,14 @@ class SpoolingUplink(UplinkWriter):
         """Leave the backlog on disk but report the connections' ends, or clients that left cleanly would get wills."""
         self._stop_drain()
         while self._queue:
-            if (record := self._queue.popleft()[2]).envelope.kind != PUBLISH:
+            if (record := self._queue.popleft()[1]).envelope.kind != PUBLISH:
                 super()._send(record)
 
     def _send(self, record: UplinkRecord) -> None:
         if self._sent >= self._spool.last or record.envelope.kind in UNORDERED_KINDS:
             super()._send(record)
         else:
-            self._queue.append((self._spool.last, time.monotonic(), record))
+            self._queue.append((self._spool.last, record))
 
     def _forward(self, position: SpoolPosition, batch: Batch) -> None:
         """One record for the batch, unless queued records belong between its messages."""
@@ -121,7 +112,7 @@ class SpoolingUplink(UplinkWriter):
             self._sent = position.sequence + count - 1
             position = SpoolPosition(position.stream, self._sent + 1, position.at_ms, is_oldest=False)
             while queue and queue[0][0] <= self._sent:
-                super()._send(queue.popleft()[2])
+                super()._send(queue.popleft()[1])
 
     def _appended(self, error: KafkaError | None, record: Message) -> None:
         if error is None:

@@ -21,9 +21,6 @@ class DeduplicationOffsets:
         self._published: dict[int, int] = {}
         self._floors: tuple[int, ...] | None = None
 
-    def __len__(self) -> int:
-        return len(self._starts)
-
     def see(self, partition: int, offset: int) -> None:
         """Note an offset that the router has passed. Later subscriptions start after it."""
         if is_of_rule(partition):  # from a queue that a release up to 0.6.0 has written

@@ -28,11 +28,11 @@ def test_unused_keys_are_evicted() -> None:
     for number in range(1_000):
         rates.of(f"{number}", number)
     gc.collect()
-    assert len(rates) <= 20
+    assert len(rates._rates) <= 20
     rates.keep("nobody", 1_000.0)
     assert rates.of("late", 2_000.0).allows(2_000.0)
     gc.collect()
-    assert len(rates) == 1
+    assert len(rates._rates) == 1
 
 
 @given(st.lists(st.tuples(st.sampled_from("ab"), st.floats(0, 7)), max_size=200))

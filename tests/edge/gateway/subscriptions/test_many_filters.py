@@ -183,7 +183,7 @@ async def test_a_close_follows_queued_changes_without_waiting_for_retained_messa
     await gateway.settle(has_retained_loaded=False)
     gateway.assert_paced()
     assert gateway.ended == [COUNT if gateway.client.is_persistent else 0]
-    assert len(gateway.local) == len(gateway.deduplication) == 0
+    assert len(gateway.local) == len(gateway.deduplication._starts) == 0
 
 
 @pytest.mark.parametrize("gateway", ["APPLICATION"], indirect=True)
