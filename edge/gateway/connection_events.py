@@ -71,10 +71,6 @@ class ConnectionEvents:
         """After a freeze, drop the clients before reading their stale packets."""
         self._watchdog.check()
 
-    def opened(self) -> None:
-        """Count it."""
-        self._counters.connections += 1
-
     def connect_received(self, connection: Connection, event: ConnectReceived) -> None:
         """Wait for a place."""
         if (tracer := connection.tracer) is not None:
@@ -129,10 +125,6 @@ class ConnectionEvents:
         """Continue an enhanced authentication."""
         if self._access is not None:
             self._access.auth_received(connection, event)
-
-    def publish_dropped(self) -> None:
-        """Count it."""
-        self._counters.dropped_publishes += 1
 
     def may_drain(self, connection: Connection) -> bool:
         """Charge a closed connection to a shared budget, because socket limits no longer bound it."""

@@ -166,7 +166,7 @@ class Connection(ClientState, asyncio.Protocol):
         """The client has connected."""
         self._transport = cast(asyncio.Transport, transport)
         self._transport.set_write_buffer_limits(high=min(self.max_unsent_bytes, WRITE_BYTES))
-        self._handler.opened()
+        self._outbox.counters.connections += 1
         self.core.restart_connect_timeout(self._loop.time())  # a TLS handshake has its own limit
         self._watch_deadline()
 
@@ -731,7 +731,7 @@ class Connection(ClientState, asyncio.Protocol):
         self._handler.ended(self, event)
 
     def _publish_dropped(self, _event: PublishDropped) -> None:
-        self._handler.publish_dropped()
+        self._outbox.counters.dropped_publishes += 1
 
     def _oversize_received(self, event: OversizeReceived) -> None:
         self.log_oversize(event.size)

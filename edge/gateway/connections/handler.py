@@ -21,9 +21,6 @@ class Handler[ConnectionT](Protocol):
     def about_to_read(self) -> None:
         """Called before received bytes are parsed."""
 
-    def opened(self) -> None:
-        """A client opened a TCP connection."""
-
     def connect_received(self, connection: ConnectionT, event: ConnectReceived) -> None:
         """Accept or reject a CONNECT."""
 
@@ -38,9 +35,6 @@ class Handler[ConnectionT](Protocol):
 
     def publish_received(self, connection: ConnectionT, packet: Publish) -> None:
         """Handle a PUBLISH, and confirm it once it is durable."""
-
-    def publish_dropped(self) -> None:
-        """A QoS 0 publish was dropped because Kafka is stalled."""
 
     def may_drain(self, connection: ConnectionT) -> bool:
         """Whether there is memory to keep its backlog, now that its input has ended."""

@@ -176,9 +176,6 @@ class Guarded(Harness):
 
     # the handler of its connections
 
-    def opened(self) -> None:
-        pass
-
     def connect_received(self, connection: Connection, event: Any) -> None:
         self.over[connection] = asyncio.Event()
         self.access.connect(connection, event)

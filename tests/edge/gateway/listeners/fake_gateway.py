@@ -70,9 +70,6 @@ class FakeGateway:
     def about_to_read(self) -> None:
         self.read.put_nowait(None)
 
-    def opened(self) -> None:
-        self.counters.connections += 1
-
     def connect_received(self, connection: Connection, event: ConnectReceived) -> None:
         client_id = event.packet.client_id
         if self.admission is None:

@@ -41,7 +41,6 @@ class Gateway(Guarded):
     def __init__(self, *providers):
         super().__init__(*providers)
         self.seen = []
-        self.shed = 0
 
     @property
     def wills(self):
@@ -75,9 +74,6 @@ class Gateway(Guarded):
         self.seen.append(event.packet)
 
     unsubscribe_received = subscribe_received
-
-    def publish_dropped(self):
-        self.shed += 1
 
 
 def send(connection, *packets):
@@ -204,7 +200,7 @@ async def test_a_stalled_backlog_drops_only_qos_0_so_that_pings_are_read(monkeyp
     assert await gateway.answers(connection) == [PingResp()]
     connection.core.confirm_subscribe(1, [0])
     await gateway.answers(connection)
-    assert (gateway.seen, gateway.shed) == ([SUBSCRIBE, *kept], 2)
+    assert (gateway.seen, gateway.outbox.counters.dropped_publishes) == ([SUBSCRIBE, *kept], 2)
 
 
 @pytest.mark.parametrize(("seconds", "has_memory"), [(0, True), (3_600, False)])
