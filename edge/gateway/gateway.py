@@ -69,7 +69,7 @@ class Edge:
         )
 
         reserve = DiskReserve(config.disk_folder, config.disk_reserve_mib) if config.disk_folder else None
-        publishing = PublishPipeline(context, offsets, tracing, events, watchdog, reserve)
+        publishing = PublishPipeline(context, offsets.published, tracing, events, watchdog, reserve)
         retained = RetainedDelivery(link, local, counters, publishing.probes.request, offsets.published)
         self.subscribing = NodeSubscriptions(context, local, offsets, registry, events, watchdog, retained)
         self.delivery = DeliveryPipeline(

@@ -7,13 +7,12 @@ from collections.abc import Callable
 from edge.gateway.access.admitted import Admitted
 from edge.gateway.access.authenticator import Accept, Authenticator, Entry
 from edge.gateway.access.chains import Chains, described
-from edge.gateway.access.identity_watcher import IdentityWatcher, Sources
+from edge.gateway.access.identity_watcher import IdentityWatcher
 from edge.gateway.access.rejected_clients import RejectedClients
 from edge.gateway.connections.connection import Connection
 from edge.mqtt.events import AuthReceived, ConnectReceived
 from sluicemq.contracts.link.port import Link
 from sluicemq.contracts.state_record import Authentication
-from sluicemq.identity.blocked import BlockedClients
 from sluicemq.identity.chain import Chain
 from sluicemq.identity.database import Database, open_database
 from sluicemq.identity.engine import is_new, location
@@ -65,8 +64,7 @@ class Access:
             Entry(chain, self._admitted, counters, accept, timeout, self._rejected)
         )
         if database is not None:
-            sources = Sources(database, StoredCredentials(database), BlockedClients(database), chains)
-            self._watching = IdentityWatcher(sources, self._admitted, self._authenticator)
+            self._watching = IdentityWatcher(database, chains, self._admitted, self._authenticator)
 
     @property
     def in_force(self) -> Authentication:

@@ -32,17 +32,6 @@ PERIOD = 1.0
 
 
 @dataclass(frozen=True)
-class Sources:
-    """The database."""
-
-    revisions: Database
-    credentials: StoredCredentials
-    blocks: BlockedClients
-    chains: Chains | None = None
-    """None if the providers are fixed."""
-
-
-@dataclass(frozen=True)
 class _Found:
     """The result of a poll."""
 
@@ -62,9 +51,14 @@ class _Found:
 class IdentityWatcher:
     """Polls in a thread and applies changes in the event loop."""
 
-    def __init__(self, sources: Sources, admitted: Admitted, authenticator: Authenticator) -> None:
-        """Create it in the event loop."""
-        self._sources = sources
+    def __init__(
+        self, database: Database, chains: Chains | None, admitted: Admitted, authenticator: Authenticator
+    ) -> None:
+        """Create it in the event loop. `chains` is None if the providers are fixed."""
+        self._database = database
+        self._credentials = StoredCredentials(database)
+        self._blocks = BlockedClients(database)
+        self._chains = chains
         self._admitted = admitted
         self._authenticator = authenticator
         self._known: dict[Group, int] = {}
@@ -127,27 +121,26 @@ class IdentityWatcher:
         self, known: Mapping[Group, int], ids: Iterable[int], present: Sequence[tuple[Connection, Identity]]
     ) -> _Found:
         # Runs in a thread. Revisions come first, so that the data is at least as new as they are.
-        revisions = self._sources.revisions.revisions()
+        revisions = self._database.revisions()
         credentials = blocked = mount_points = None
         ended: set[Connection] = set()
         if revisions[Group.CREDENTIALS] != known.get(Group.CREDENTIALS):
-            credentials = self._sources.credentials.by_ids(ids)
-            mount_points = MountPoints(self._sources.credentials.mount_points())
+            credentials = self._credentials.by_ids(ids)
+            mount_points = MountPoints(self._credentials.mount_points())
         if revisions[Group.BLOCKED] != known.get(Group.BLOCKED):
-            blocked = BlockList(self._sources.blocks.list())
+            blocked = BlockList(self._blocks.list())
             ended = {connection for connection, who in present if who.block(blocked)}
-        chains = self._sources.chains
         rebuilt = None
-        if chains is not None and revisions[Group.AUTHENTICATION] != known.get(Group.AUTHENTICATION):
-            rebuilt = chains.rebuild()
+        if self._chains is not None and revisions[Group.AUTHENTICATION] != known.get(Group.AUTHENTICATION):
+            rebuilt = self._chains.rebuild()
         return _Found(revisions, credentials, blocked, ended, rebuilt, mount_points)
 
     def _take(self, found: _Found, asked: set[int], seen: set[Connection]) -> None:
         if self._known != found.revisions:
             self._authenticator.revision += 1
         self._known = dict(found.revisions)
-        if found.rebuilt is not None and self._sources.chains is not None:
-            self._sources.chains.taken(found.rebuilt)
+        if found.rebuilt is not None and self._chains is not None:
+            self._chains.taken(found.rebuilt)
             if found.rebuilt.chain is not None:
                 self._authenticator.replace(found.rebuilt.chain)
         if found.blocked is not None:

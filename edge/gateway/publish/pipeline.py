@@ -1,6 +1,6 @@
 """The facade of the publish path."""
 
-from typing import Protocol
+from collections.abc import Callable
 
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.session_events import SessionEvents
@@ -44,20 +44,13 @@ class Probes:
             self.request()
 
 
-class SeenOffsets(Protocol):
-    """The offsets of `tbmq.msg.all` after which new subscriptions start."""
-
-    def published(self, partition: int, offset: int) -> None:
-        """Note an offset that exists."""
-
-
 class PublishPipeline:
     """A PUBLISH enters at `admission.publish` and a PUBREL at `release`."""
 
     def __init__(
         self,
         context: EdgeContext,
-        offsets: SeenOffsets,
+        on_durable: Callable[[int, int], None],
         tracing: Tracing,
         session_events: SessionEvents,
         watchdog: StallWatchdog,
@@ -67,7 +60,7 @@ class PublishPipeline:
         self._session_events = session_events
         self._spool = context.spool
         self.probes = Probes(context.link)
-        self.ingress = Ingress(context, tracing, watchdog, offsets.published, self.probes.request)
+        self.ingress = Ingress(context, tracing, watchdog, on_durable, self.probes.request)
         self.admission = Admission(
             self.ingress,
             context.counters,

@@ -9,9 +9,10 @@ import logging
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Protocol
+from typing import Any
 
-from sluicemq.kafka_io import Kafka, KafkaError, Message, TopicPartition
+from edge.gateway.delivery.applications.feed import ApplicationFeed
+from sluicemq.kafka_io import Kafka, KafkaError, TopicPartition
 from sluicemq.kafka_io.batches import Batch, offset_of
 from sluicemq.kafka_io.clients import PREFETCHED_RECORDS
 from sluicemq.kafka_io.reader import Change, LogReader
@@ -23,22 +24,9 @@ _QUIET_AFTER = 10.0  # seconds since a topic was last added or resumed, or had a
 _DENIAL_INTERVAL = 60.0  # seconds between log lines about missing ACLs
 
 
-class RecordHandler(Protocol):
-    """Receives a topic's records."""
-
-    def take(self, record: Message) -> None:
-        """The next record, in the order of the topic."""
-
-    def reached(self, end: int) -> None:
-        """The topic has been read up to this end offset."""
-
-    def pump(self) -> None:
-        """The batch has ended."""
-
-
 @dataclass(slots=True)
 class _Entry:
-    taker: RecordHandler
+    taker: ApplicationFeed
     next_offset: int
     version: int
     """The version of the change that added the topic; earlier batches are not for this taker."""
@@ -69,7 +57,7 @@ class Reader:
     def __len__(self) -> int:
         return len(self._entries)
 
-    def begin(self, topic: str, offset: int, taker: RecordHandler) -> None:
+    def begin(self, topic: str, offset: int, taker: ApplicationFeed) -> None:
         """Read a topic from an offset."""
         self._entries[topic] = _Entry(
             taker, offset, self._responsive().change(Change.ADD, TopicPartition(topic, 0, offset))
@@ -148,7 +136,7 @@ class Reader:
             return
         if any(error.code() == KafkaError.TOPIC_AUTHORIZATION_FAILED for error in batch.errors):
             self._log_denial()
-        takers: dict[int, RecordHandler] = {}
+        takers: dict[int, ApplicationFeed] = {}
         for record in batch.records:
             entry = self._entries.get(record.topic() or "")
             if entry is not None and entry.version <= batch.version:

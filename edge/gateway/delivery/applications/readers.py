@@ -2,7 +2,8 @@
 
 import asyncio
 
-from edge.gateway.delivery.applications.reader import Reader, RecordHandler
+from edge.gateway.delivery.applications.feed import ApplicationFeed
+from edge.gateway.delivery.applications.reader import Reader
 from edge.gateway.link.tuning import consumer_settings
 from sluicemq.kafka_config.connection import KafkaConnection
 
@@ -24,7 +25,7 @@ class Readers:
         self._readers: list[Reader] = []
         self._by_topic: dict[str, Reader] = {}
 
-    def begin(self, topic: str, offset: int, taker: RecordHandler) -> None:
+    def begin(self, topic: str, offset: int, taker: ApplicationFeed) -> None:
         """Read a topic from an offset. A topic has one taker at a time."""
         reader = min(self._readers, key=len, default=None)
         if reader is None or len(reader) >= TOPICS_PER_READER:

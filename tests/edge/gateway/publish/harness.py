@@ -154,7 +154,7 @@ class Setting:
                 counters=self.counters,
                 spool=spool,
             ),
-            SimpleNamespace(published=on_durable),
+            on_durable,
             SimpleNamespace(active=None),
             SimpleNamespace(send=self._send),
             self.watchdog,
