@@ -4,6 +4,7 @@ import asyncio
 import logging
 from collections.abc import Callable, Mapping
 from dataclasses import replace
+from enum import Enum, auto
 from functools import partial
 
 from msgspec import structs
@@ -36,6 +37,22 @@ _UNSUBSCRIBED = Subscription(2)
 """For a filter that the client has unsubscribed from since."""
 _LEFT_AT_QOS_1 = Subscription(1)
 _UNKNOWN = "-"  # placeholder topic when only PUBREL remains to be sent
+
+
+class Earlier(Enum):
+    """Whether an earlier connection has sent a message."""
+
+    UNSENT = auto()
+    POSSIBLY_SENT = auto()
+    """It was queued before this connection, and a lost node has not told what it sent."""
+    PROBABLY_SENT = auto()
+    """The same, among the first window of the backlog. It gets DUP."""
+    SENT = auto()
+    """It gets DUP, and is resent even if the client has unsubscribed [MQTT-3.10.4-3]."""
+
+
+_UNCERTAIN = (Earlier.POSSIBLY_SENT, Earlier.PROBABLY_SENT)
+_WITH_DUP = (Earlier.PROBABLY_SENT, Earlier.SENT)
 
 
 class Sender:
@@ -197,16 +214,8 @@ class Sender:
         self.connection.core.release_delivery(packet_id)
         self.connection.changed()
 
-    def send(
-        self, message: Message, *, dup: bool, was_sent: bool = False, is_uncertain: bool = False
-    ) -> bool:
+    def send(self, message: Message, earlier: Earlier) -> bool:
         """Send a message; check `can_send` and `can_write` first.
-
-        Args:
-            message: The message.
-            dup: Whether it may have been sent before.
-            was_sent: Whether it certainly was. It is then resent even if the client has unsubscribed [MQTT-3.10.4-3].
-            is_uncertain: Whether it was queued before this connection, and it is unknown what was sent then.
 
         Returns:
             False if it was dropped, after which the feed calls `abandonment`.
@@ -215,7 +224,7 @@ class Sender:
             self._is_writing = True
             message = structs.replace(message, value=self._writes.share(self.connection, message.value))
         try:
-            outcome = self._try_to_send(message, dup, was_sent, is_uncertain)
+            outcome = self._try_to_send(message, earlier)
         except (RecordError, LocalProtocolError) as error:  # the latter: it cannot be encoded
             self._counters.poison_records += 1
             source = f"{message.source_partition}:{message.source_offset}"
@@ -234,7 +243,7 @@ class Sender:
             self.connection.write_output()
             self.release_written()
         if (tracer := self.connection.tracer) is not None and outcome is not None:
-            tracer.sent(self.connection, message, outcome, dup)
+            tracer.sent(self.connection, message, outcome, earlier in _WITH_DUP)
         if outcome is DeliveryOutcome.SENT:
             self._counters.deliveries += 1
             return True
@@ -242,10 +251,9 @@ class Sender:
             count_dropped(self._counters, outcome, self.client_id)
         return False
 
-    def _try_to_send(
-        self, message: Message, dup: bool, was_sent: bool, is_uncertain: bool
-    ) -> DeliveryOutcome | None:
-        self._may_be_open = was_sent or is_uncertain
+    def _try_to_send(self, message: Message, earlier: Earlier) -> DeliveryOutcome | None:
+        was_sent = earlier is Earlier.SENT
+        self._may_be_open = earlier is not Earlier.UNSENT
         # Each filter has its own copy of a retained message [MQTT-3.8.4-4].
         matching = self._find(None if message.is_copy else message.topic, message.filter)
         if not matching and message.is_shared:
@@ -272,11 +280,12 @@ class Sender:
                 self._may_be_open = False
                 return None  # the basic downlink delivers it
             qos = 1  # the dispatcher chose this path before the member lowered its QoS
-        if is_uncertain and qos == 2 and self._uncertain_sent < self.window:
+        if qos == 2 and earlier in _UNCERTAIN and self._uncertain_sent < self.window:
             # Any number of lost PUBACKs can precede an open exchange. If it were dropped, the client would keep its
             # packet id and ignore the next message with that id.
             self._uncertain_sent += 1
-            dup = True
+            earlier = Earlier.PROBABLY_SENT
+        dup = earlier in _WITH_DUP
         self._may_be_open = dup and qos == 2
         had_filter = message.is_copy and history is not None and history.highest_qos(message.filter) > 0
         is_outdated = bool(matching) and not self._last_sent.record_if_current(
@@ -287,7 +296,7 @@ class Sender:
         if self.sends_positions:
             _add_position(outgoing, message)
         # Only a certain resend outlives its expiry. A lost node may have dropped this one, and sent newer ones since.
-        is_expired_guess = dup and not was_sent and outgoing.remaining(now) == 0
+        is_expired_guess = earlier is Earlier.PROBABLY_SENT and outgoing.remaining(now) == 0
         number = self.id_of(message.offset) if self._taken_ids is None else self._free_id(message.offset)
         outcome = self.connection.core.deliver_as(
             number,

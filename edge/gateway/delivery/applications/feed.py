@@ -14,7 +14,7 @@ from edge.gateway.delivery.applications.reading import Reading, RecordKind
 from edge.gateway.delivery.large_writes import claim_for
 from edge.gateway.delivery.read_ahead import ReadAhead
 from edge.gateway.delivery.requeuing import Requeuing
-from edge.gateway.delivery.sender import Sender
+from edge.gateway.delivery.sender import Earlier, Sender
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
 from edge.pacing import Pace
 from sluicemq.contracts import probe_record
@@ -251,11 +251,7 @@ class ApplicationFeed:
                 break
             message = self._unsent.popleft()
             self._ahead.size -= message.memory_bytes
-            dup = message.offset in self._sent_before
-            is_uncertain = self._is_guessed and message.offset < self._replay_end
-            if self._sender.send(
-                message, dup=dup, was_sent=dup and not self._is_guessed, is_uncertain=is_uncertain
-            ):
+            if self._sender.send(message, self._earlier(message.offset)):
                 size = message.content_bytes
                 self._in_flight[message.offset] = size
                 self._in_flight_bytes += size
@@ -276,6 +272,11 @@ class ApplicationFeed:
             self.reading.done(message.offset)
         self._reporting.gather(self)
         self.pump()
+
+    def _earlier(self, offset: int) -> Earlier:
+        if self._is_guessed and offset < self._replay_end:
+            return Earlier.PROBABLY_SENT if offset in self._sent_before else Earlier.POSSIBLY_SENT
+        return Earlier.SENT if offset in self._sent_before else Earlier.UNSENT
 
     def _may_send(self, message: Message) -> bool:
         if not self._sender.can_send(message.offset, message) or self._in_flight_bytes >= IN_FLIGHT_BYTES:

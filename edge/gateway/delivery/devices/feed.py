@@ -12,7 +12,7 @@ from edge.gateway.delivery.devices.acknowledgements import Acknowledgements
 from edge.gateway.delivery.devices.buffer import Buffer
 from edge.gateway.delivery.large_writes import claim_for
 from edge.gateway.delivery.requeuing import Requeuing
-from edge.gateway.delivery.sender import Sender
+from edge.gateway.delivery.sender import Earlier, Sender
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
 from sluicemq.contracts.persisted_record import Message
 
@@ -73,13 +73,13 @@ class Feed:
             ahead.size -= message.memory_bytes
             if ahead.shared.size:
                 ahead.shared.remove(message.offset)
-            was_sent = message.offset in self._sent_before
-            dup = was_sent
-            is_uncertain = self._is_sent_unknown and message.offset <= backlog.last_offset
-            if is_uncertain and self._maybe_sent:
-                self._maybe_sent -= 1
-                dup = True
-            if not sender.send(message, dup=dup, was_sent=was_sent, is_uncertain=is_uncertain):
+            earlier = Earlier.SENT if message.offset in self._sent_before else Earlier.UNSENT
+            if self._is_sent_unknown and message.offset <= backlog.last_offset:
+                earlier = Earlier.POSSIBLY_SENT
+                if self._maybe_sent:
+                    self._maybe_sent -= 1
+                    earlier = Earlier.PROBABLY_SENT
+            if not sender.send(message, earlier):
                 self._drop(message)
         if sender.is_waiting:
             self._acknowledgements.hurry()

@@ -2,6 +2,7 @@
 
 import pytest
 
+from edge.gateway.delivery.sender import Earlier
 from edge.gateway.matching.history import SubscriptionHistory
 from edge.gateway.matching.local import Subscription
 from sluicemq.contracts import persisted_record, retained_record
@@ -86,7 +87,7 @@ async def test_a_new_subscription_does_not_inherit_the_queue_of_an_ended_one(ses
 async def test_a_superseded_retained_message_is_not_sent_after_the_loss_of_a_node():
     setting = device.Setting()
     for offset, headers in enumerate([live(6, retain=True), copy(5, is_new=True)]):
-        setting.sender.send(persisted_record.decode(offset, b"c", b"x", headers), dup=True, is_uncertain=True)
+        setting.sender.send(persisted_record.decode(offset, b"c", b"x", headers), Earlier.PROBABLY_SENT)
     assert [packet.retain for packet in setting.client.packets()] == [False]
 
 
