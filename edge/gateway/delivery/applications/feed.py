@@ -72,8 +72,8 @@ class ApplicationFeed:
         hold: Callable[[bool], None],
         rewind: Callable[[int], None],
         budget: ReadAheadBudget[ReadAhead],
-        requeuing: Requeuing | None = None,
-        jumped: Callable[[int], None] = lambda _position: None,
+        requeuing: Requeuing,
+        jumped: Callable[[int], None],
     ) -> None:
         """Prepare to deliver.
 
@@ -123,10 +123,10 @@ class ApplicationFeed:
         self._timer: asyncio.TimerHandle | None = None
         self._is_held = False
         self._is_over = False
-        self._requeuing = self._ahead.requeuing = requeuing
-        if requeuing is not None:
-            requeuing.sent = self._sent_before
-            requeuing.uncertain_end = start.replay_end if start.sent is None else 0
+        self._requeuing: Requeuing | None = requeuing
+        self._ahead.requeuing = requeuing
+        requeuing.sent = self._sent_before
+        requeuing.uncertain_end = start.replay_end if start.sent is None else 0
 
     @property
     def is_sent_partial(self) -> bool:

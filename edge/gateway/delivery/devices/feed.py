@@ -27,7 +27,7 @@ class Feed:
         acknowledgements: Acknowledgements,
         replenish: Callable[[Buffer], None],
         sent: Collection[int] | None,
-        requeuing: Requeuing | None = None,
+        requeuing: Requeuing,
     ) -> None:
         """`sent` has the offsets that get DUP; if it is None, the first window of the backlog does."""
         self._sender = sender
@@ -41,9 +41,8 @@ class Feed:
         self._is_sent_unknown = sent is None
         self._releases = buffer.releases
         self._requeuing = buffer.ahead.requeuing = requeuing
-        if requeuing is not None:
-            requeuing.sent = self._sent_before
-            requeuing.uncertain_end = math.inf if sent is None else 0
+        requeuing.sent = self._sent_before
+        requeuing.uncertain_end = math.inf if sent is None else 0
 
     @property
     def is_sent_partial(self) -> bool:
@@ -57,9 +56,8 @@ class Feed:
         unsent = self._buffer.unsent
         if backlog is None:
             return
-        if (requeuing := self._requeuing) is not None:
-            requeuing.uncertain_end = min(requeuing.uncertain_end, backlog.end)
-            requeuing.sweep(unsent)
+        self._requeuing.uncertain_end = min(self._requeuing.uncertain_end, backlog.end)
+        self._requeuing.sweep(unsent)
         releases = len(self._releases)
         while self._releases and sender.can_release(self._releases[0]):
             self._release(self._releases.popleft())
@@ -108,7 +106,7 @@ class Feed:
         if outstanding and self._maybe_sent > len(unsent):
             return None
         sent = buffer.sizes.keys() - unsent
-        sent.difference_update(self._requeuing.pending if self._requeuing else ())
+        sent.difference_update(self._requeuing.pending)
         sent.update(at for at in self._sent_before if at in buffer.sizes or at in outstanding)
         # `_release` relies on this: a message that still waits for its packet id is never listed.
         taken = self._sender.reserved | {self._sender.id_of(at) for at in (*sent, *self._releases)}

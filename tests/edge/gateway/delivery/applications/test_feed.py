@@ -58,7 +58,7 @@ class Setting:
             Sender(connection, "app", self.counters, self.client.find, memory.writes, memory.decoder), "connection",
             Start(progress or Progress(0), replay_end, sent), bounds or Bounds(100, 1 << 20), self.counters,
             self.deduplication.see, self.progress_reporter, self.held.append, self.rewound.append, memory.read_ahead,
-            jumped=self.jumps.append,
+            self.client.requeuing, self.jumps.append,
         )  # fmt: skip
 
     def _notify(self, client_id: str, event: SessionEvent, durable: Done | None) -> None:

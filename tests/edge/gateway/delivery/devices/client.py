@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Iterator, Mapping
 
+from edge.gateway.delivery.requeuing import Requeuing
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
 from edge.mqtt.limits import ServerLimits
@@ -43,6 +44,7 @@ class FakeConnection:
         self.core.accept(True, is_persistent=True)
         self.core.data_to_send()
         self.subscriptions: dict[str, Subscription] = {"a": Subscription(2)}
+        self.requeuing = Requeuing(self, None, lambda _group: True, None)  # It never leaves a group.
 
     def changed(self) -> None:
         """There may be something to send."""

@@ -60,10 +60,10 @@ class Setting:
         self.sender = Sender(
             self.client, "log", self.counters, self.client.find, memory.writes, memory.decoder
         )
-        self.feed = Feed(self.sender, self.buffer, self.log, Buffer.credit, ())
+        self.feed = Feed(self.sender, self.buffer, self.log, Buffer.credit, (), self.client.requeuing)
 
     def load(self, messages, received=(), sent=(), last_offset=None):
-        self.feed = Feed(self.sender, self.buffer, self.log, Buffer.credit, sent)
+        self.feed = Feed(self.sender, self.buffer, self.log, Buffer.credit, sent, self.client.requeuing)
         last_offset = last_offset or max((message.offset for message in messages), default=-1)
         self.take(*messages, backlog=BacklogSummary(last_offset, sorted(received), last_offset + 1, {}))
 
