@@ -5,7 +5,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 
-from admin.clients.commands import ROUND_TRIPS, TIMEOUT_SECONDS, Commands, CommandSender
+from admin.clients.commands import ROUND_TRIPS, TIMEOUT_SECONDS, Commands
 from admin.clients.delayed import Outcome, Pending
 from admin.clients.errors import (
     ClusterTimeoutError,
@@ -16,9 +16,9 @@ from admin.clients.errors import (
 from admin.clients.follower import KafkaFollower
 from admin.clients.handover import Handover, hand_over
 from admin.clients.outcomes import recorded
-from admin.clients.payloads import PayloadReader, Payloads
-from admin.clients.publishing import MessagePublisher, Publisher
-from admin.clients.queued import QueueCounter, QueuedMessages
+from admin.clients.payloads import Payloads
+from admin.clients.publishing import Publisher
+from admin.clients.queued import QueuedMessages
 from admin.clients.topic_watch import TopicWatch, read_publishes
 from admin.clients.view import ClusterView, follow_cluster
 from sluicemq.contracts import delayed_record
@@ -56,10 +56,10 @@ class AdministeredClients:
     """The client operations behind the API's routes."""
 
     view: ClusterView
-    commands: CommandSender
-    publisher: MessagePublisher
-    payloads: PayloadReader
-    waiting: QueueCounter
+    commands: Commands
+    publisher: Publisher
+    payloads: Payloads
+    waiting: QueuedMessages
     close: Callable[[], None] = lambda: None
     """Releases all resources."""
     limit: Callable[[float, float], float] = lambda seconds, _: seconds

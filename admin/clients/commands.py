@@ -5,7 +5,6 @@ import uuid
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from functools import partial
-from typing import Protocol
 
 from admin.clients.asking import ask
 from admin.clients.errors import ClusterTimeoutError, NotReadyError
@@ -25,25 +24,6 @@ TIMEOUT_SECONDS = 15.0
 """A gateway needs about ten seconds to take over another's sessions."""
 ROUND_TRIPS = 16
 """Kafka requests in series until a command has taken effect: up to three transactions, and their readers."""
-
-
-class CommandSender(Protocol):
-    """The interface of `Commands`."""
-
-    def send(
-        self,
-        client_id: str,
-        action: str,
-        subscriptions: Sequence[Subscription] = (),
-        filters: Sequence[str] = (),
-    ) -> CommandAnswer:
-        """Send a command for a client's session and block until it is answered."""
-
-    def hand_over(self, holders: Mapping[str, str], successor: str) -> None:
-        """Write a `HAND_OVER` for each client id and its session's credentials, without awaiting the answers."""
-
-    def newest_publishes(self) -> tuple[int, ...]:
-        """Return the last offset of each partition of `tbmq.msg.all`: a new subscription's floors."""
 
 
 class Commands:

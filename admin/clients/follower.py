@@ -8,7 +8,7 @@ import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Protocol, cast
+from typing import cast
 
 from sluicemq.formats.errors import RecordError
 from sluicemq.kafka_config.errors import KafkaNotReadyError
@@ -56,16 +56,6 @@ class ViewStatus:
     """The total lag in offsets, up to a second old."""
     loaded_in_ms: int | None = None
     """The duration of the initial load; None until it completes."""
-
-
-class Follower(Protocol):
-    """The interface of `KafkaFollower`."""
-
-    def status(self) -> ViewStatus:
-        """Return the view's state and progress."""
-
-    def wait_for(self, predicate: Callable[[], bool], seconds: float) -> bool:
-        """Wait for a predicate, evaluated under the view's lock. Return False on timeout."""
 
 
 RecordHandler = Callable[[Entry], None]

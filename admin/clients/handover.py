@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from itertools import batched
 
-from admin.clients.commands import CommandSender
+from admin.clients.commands import Commands
 from admin.clients.errors import ClusterTimeoutError, NotFoundError, RejectedError
 from admin.clients.outcomes import recorded
 from admin.clients.view import ClusterView
@@ -43,7 +43,7 @@ class Handover:
         return f"Withdrew the handover of {sessions}"
 
 
-def hand_over(wanted: Handover, view: ClusterView, commands: CommandSender, seconds: float) -> int:
+def hand_over(wanted: Handover, view: ClusterView, commands: Commands, seconds: float) -> int:
     """Let the successor have these sessions. Their present logins can use them until it connects.
 
     Returns:
@@ -77,7 +77,7 @@ def _check_logins(selection: str) -> None:
 
 
 def _confirm(
-    holders: dict[str, str], successor: str, view: ClusterView, commands: CommandSender, seconds: float
+    holders: dict[str, str], successor: str, view: ClusterView, commands: Commands, seconds: float
 ) -> None:
     def is_open(client_id: str) -> bool:
         session = view.sessions.get(client_id)

@@ -1,7 +1,6 @@
 """Reads the payloads of retained messages, which the view does not keep."""
 
 from collections.abc import Collection, Mapping
-from typing import Protocol
 
 from admin.clients.errors import NotFoundError, NotReadyError
 from admin.clients.previews import preview
@@ -16,16 +15,6 @@ from sluicemq.kafka_io.records import record_headers
 
 _PREVIEWED_BYTES = 64 << 10  # a preview reads the whole record
 _KEPT_PREVIEWS = 1_000
-
-
-class PayloadReader(Protocol):
-    """The interface of `Payloads`."""
-
-    def read(self, topic: str, place: Place) -> PublishRecord:
-        """Read a topic's retained message. Blocking."""
-
-    def previews(self, places: Collection[Place]) -> Mapping[Place, str]:
-        """The beginnings of retained messages, as far as they can be had cheaply. Blocking."""
 
 
 class Payloads:

@@ -7,7 +7,6 @@ retained record in the same transaction (ADR 21), so the message is delivered li
 import time
 import uuid
 from contextlib import closing
-from typing import Protocol
 
 from admin.clients.commands import ROUND_TRIPS, TIMEOUT_SECONDS
 from admin.clients.errors import ClusterTimeoutError, ConflictError, NotReadyError, RejectedError
@@ -27,16 +26,6 @@ from sluicemq.kafka_io.batches import follow
 from sluicemq.kafka_io.records import record_headers
 from sluicemq.kafka_io.topics import partition_count
 from sluicemq.kafka_io.writing import Writer
-
-
-class MessagePublisher(Protocol):
-    """The interface of `Publisher`."""
-
-    def publish(self, record: PublishRecord) -> int:
-        """Block until the message is published or scheduled, and return its due time in Unix ms."""
-
-    def request_cancellation(self, key: bytes, partition: int) -> None:
-        """Block until Kafka has the request to cancel a delayed message."""
 
 
 def due_in(topic: str) -> tuple[str, int]:

@@ -3,7 +3,6 @@
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Protocol
 
 from admin.clients.sessions import ApplicationProgress
 from sluicemq.contracts.kafka_topics import KafkaTopics
@@ -37,16 +36,6 @@ class ApplicationMessages:
     lag: int | None
     """Unacknowledged records, including the router's own records and transaction markers."""
     detail: str = ""
-
-
-class QueueCounter(Protocol):
-    """The interface of `QueuedMessages`."""
-
-    def of_device(self, client_id: str) -> DeviceMessages:
-        """Count a persistent DEVICE's messages. Blocking."""
-
-    def of_application(self, client_id: str, place: ApplicationProgress | None) -> ApplicationMessages:
-        """Count a persistent APPLICATION's messages. Blocking."""
 
 
 class QueuedMessages:

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 
 from admin.clients.delayed import DelayedMessages
 from admin.clients.errors import NotReadyError
-from admin.clients.follower import LOADING, UP, Entry, Follower, KafkaFollower
+from admin.clients.follower import LOADING, UP, Entry, KafkaFollower
 from admin.clients.retained import RetainedMessages
 from admin.clients.sessions import SessionsView
 from admin.clients.subscriptions import SubscriptionsView
@@ -26,7 +26,7 @@ class ClusterView:
         self.subscriptions = SubscriptionsView()
         self.retained = RetainedMessages()
         self.delayed = DelayedMessages()
-        self.follower: Follower
+        self.follower: KafkaFollower
 
     @contextmanager
     def reading(self) -> Iterator[ClusterView]:

@@ -20,7 +20,7 @@ from admin.cluster.readers import Readers
 from admin.cluster.recent import RecentSamples, Sample
 from admin.cluster.running_traces import RunningTraces
 from admin.cluster.sinks import Sinks, SinkUrls
-from admin.cluster.states import ALIVE, GONE, Seen, StateReader, States, StateView
+from admin.cluster.states import ALIVE, GONE, Seen, StateReader, StateView
 from admin.cluster.topic_list import TopicList
 from admin.errors import AdminError, KafkaUnavailableError
 from admin.traces import Trace
@@ -49,7 +49,7 @@ class ObservedCluster:
     """A monitored cluster. Methods are blocking and thread-safe; call `close` when done."""
 
     def __init__(
-        self, settings: ClusterSettings, reader: States | None = None, kafka: KafkaObserver | None = None
+        self, settings: ClusterSettings, reader: StateReader | None = None, kafka: KafkaObserver | None = None
     ) -> None:
         """Start reading without waiting for Kafka. Tests pass fakes as `reader` and `kafka`.
 
@@ -74,7 +74,7 @@ class ObservedCluster:
         self._counting = threading.Lock()
 
     @property
-    def states(self) -> States:
+    def states(self) -> StateReader:
         """The components' state records, after the initial load.
 
         Raises:

@@ -4,7 +4,6 @@ import threading
 import time
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from typing import Protocol, override
 
 from admin.errors import KafkaUnavailableError
 from sluicemq.contracts import cluster_version, state_record, tenant_record
@@ -151,33 +150,14 @@ class StateView:
         return Seen(state, max(0.0, self.clock() - at))
 
 
-class States(Protocol):
-    """The interface of `StateReader`."""
-
-    view: StateView
-    trouble: str | None
-    """Why Kafka cannot be read; None while it can."""
-
-    def wait(self) -> bool:
-        """Wait for the initial load. Return False on timeout."""
-        ...
-
-    def forget(self, key: bytes) -> None:
-        """Delete a component's state record, or raise `KafkaUnavailableError`."""
-        ...
-
-    def close(self) -> None:
-        """Stop reading."""
-        ...
-
-
-class StateReader(States):
+class StateReader:
     """Follows `tbmq.sys.state` from the beginning in a thread."""
 
     def __init__(self, kafka: Kafka, topic: str) -> None:
         """Start reading."""
         self.view = StateView(version=cluster_version.UNNUMBERED)
         self.trouble: str | None = None
+        """Why Kafka cannot be read; None while it can."""
         self._writer = Writer(kafka)
         self._topic = topic
         self._loaded = threading.Event()
@@ -195,8 +175,8 @@ class StateReader(States):
         """Whether the end of the topic has been reached once."""
         return self._loaded.is_set()
 
-    @override
     def wait(self) -> bool:
+        """Wait for the initial load. Return False on timeout."""
         # The deadline runs from startup, so that polling callers do not pile up while Kafka is unavailable.
         deadline = self._began_at + self._round_trip.limit(START_SECONDS)
         return self._loaded.wait(max(0.0, deadline - time.monotonic()))

@@ -1,7 +1,7 @@
 """Collects the facts about one client and one message: from the views, its node, the store and the router."""
 
 from admin.clients.errors import ClusterError
-from admin.clients.queued import QueueCounter
+from admin.clients.queued import QueuedMessages
 from admin.clients.sessions import ClientQuery
 from admin.clients.subscriptions import SubscriptionQuery
 from admin.clients.view import ClusterView
@@ -19,7 +19,7 @@ _MOST_LISTED = 100  # similar ids, and members of a group
 
 
 def inquire(
-    question: Question, view: ClusterView, cluster: ObservedCluster, queues: QueueCounter
+    question: Question, view: ClusterView, cluster: ObservedCluster, queues: QueuedMessages
 ) -> Explanation:
     """Explain a question whose topic is valid. Blocking.
 
@@ -75,7 +75,7 @@ def _try_hooks(question: Question, cluster: ObservedCluster, notes: list[str]) -
         return None
 
 
-def _is_queue_full(client_id: str, session: SessionRecord, states: StateView, queues: QueueCounter) -> bool:
+def _is_queue_full(client_id: str, session: SessionRecord, states: StateView, queues: QueuedMessages) -> bool:
     sink = _session_sink(states)
     stored = queues.of_device(client_id).stored
     if sink is not None and sink.queue_limit is not None and stored is not None:

@@ -141,7 +141,7 @@ class FakeCluster:
         key = delayed_record.encode_key(topic, id)
         self.view.delayed.take(0, key, b"", [*headers, delayed_record.due_header(due_at_ms)])
 
-    # admin.clients.commands.CommandSender
+    # admin.clients.commands.Commands
 
     def send(
         self,
@@ -168,7 +168,7 @@ class FakeCluster:
     def newest_publishes(self) -> tuple[int, ...]:
         return (41, 42)
 
-    # admin.clients.publishing.MessagePublisher
+    # admin.clients.publishing.Publisher
 
     def publish(self, record: PublishRecord) -> int:
         self.messages.append(record)
@@ -182,7 +182,7 @@ class FakeCluster:
             if not self.is_silent:
                 self.view.delayed.take(partition, key, None, [delayed_record.CANCELLED])
 
-    # admin.clients.payloads.PayloadReader
+    # admin.clients.payloads.Payloads
 
     def read(self, topic: str, place: Place) -> PublishRecord:
         record = self._payloads[place.offset]
@@ -193,7 +193,7 @@ class FakeCluster:
     def previews(self, places):
         return {place: preview(self._payloads[place.offset].payload, place.size) for place in places}
 
-    # admin.clients.queued.QueueCounter
+    # admin.clients.queued.QueuedMessages
 
     def of_device(self, _client_id: str) -> DeviceMessages:
         return self.device
