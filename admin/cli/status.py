@@ -121,7 +121,8 @@ def _once(cluster: ObservedCluster, *, as_json: bool) -> None:
 
 def _live(cluster: ObservedCluster, interval: float) -> None:
     cluster.overview()  # fail before switching to the alternate screen
-    page = _page(cluster)
+    page = Page()
+    page.take(*_sample(cluster))
     tick = threading.Event()
     try:
         with Live(page.render(out.width), console=out, screen=True, auto_refresh=False) as live:
@@ -130,12 +131,6 @@ def _live(cluster: ObservedCluster, interval: float) -> None:
                 live.update(page.render(out.width), refresh=True)
     except KeyboardInterrupt:
         return
-
-
-def _page(cluster: ObservedCluster) -> Page:
-    page = Page()
-    page.take(*_sample(cluster))
-    return page
 
 
 def _sample(cluster: ObservedCluster) -> tuple[Overview, list[Node], RouterDetails]:

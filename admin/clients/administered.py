@@ -60,11 +60,11 @@ class AdministeredClients:
     publisher: Publisher
     payloads: Payloads
     waiting: QueuedMessages
+    topics: TopicWatch
     close: Callable[[], None] = lambda: None
     """Releases all resources."""
     limit: Callable[[float, float], float] = lambda seconds, _: seconds
     """Extends a limit in seconds by a number of round trips to Kafka."""
-    topics: TopicWatch | None = None
 
     def disconnect(self, client_id: str) -> None:
         """Disconnect a client.
@@ -281,7 +281,7 @@ def open_clients(kafka: Kafka, prefix: str, open_store: Callable[[], Store] | No
     following.start()
     return AdministeredClients(
         view, Commands(kafka, topics, writer), Publisher(kafka, topics, writer), Payloads(kafka, topics), waiting,
-        lambda: _close(following, waiting, watch), round_trip(kafka).limit, watch,
+        watch, lambda: _close(following, waiting, watch), round_trip(kafka).limit,
     )  # fmt: skip
 
 

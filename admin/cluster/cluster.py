@@ -2,8 +2,8 @@
 
 import threading
 import time
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
+from collections.abc import Mapping
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -22,12 +22,11 @@ from admin.cluster.running_traces import RunningTraces
 from admin.cluster.sinks import Sinks, SinkUrls
 from admin.cluster.states import ALIVE, GONE, Seen, StateReader, StateView
 from admin.cluster.topic_list import TopicList
-from admin.errors import AdminError, KafkaUnavailableError
+from admin.errors import KafkaUnavailableError
 from admin.traces import Trace
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.session_census import Census
 from sluicemq.contracts.state_record import gateway_key, integration_key, router_key, sink_key
-from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.kafka_io import Kafka
 from sluicemq.kafka_io.settings_log import SettingsLog
@@ -51,15 +50,8 @@ class ObservedCluster:
     def __init__(
         self, settings: ClusterSettings, reader: StateReader | None = None, kafka: KafkaObserver | None = None
     ) -> None:
-        """Start reading without waiting for Kafka. Tests pass fakes as `reader` and `kafka`.
-
-        Raises:
-            AdminError: The topic prefix is invalid.
-        """
-        try:
-            self.names = KafkaTopics(settings.topic_prefix)
-        except ContractError as error:
-            raise AdminError(f"{error}.") from error
+        """Start reading without waiting for Kafka. Tests pass fakes as `reader` and `kafka`."""
+        self.names = KafkaTopics(settings.topic_prefix)
         self._bootstrap = settings.kafka
         self._reader = reader or StateReader(settings.kafka, self.names.states)
         self.kafka = kafka or KafkaObserver(settings.kafka)
@@ -105,11 +97,6 @@ class ObservedCluster:
         # The session count query is the more recent test of whether Kafka is reachable.
         trouble = states.trouble if states.trouble != GONE else None
         return overview(states.view, census, trouble or why)
-
-    @property
-    def nodes(self) -> list[str]:
-        """The ids of all known nodes, running or not."""
-        return [state.node for state, _ in self.states.view.gateways()]
 
     @property
     def node_roles(self) -> dict[str, str]:
@@ -224,11 +211,6 @@ def _require_retired(kind: str, name: str, known: Mapping[str, Seen]) -> None:
         raise ConflictError(f"{name} is running: stop it first")
 
 
-@contextmanager
-def open_cluster(settings: ClusterSettings) -> Iterator[ObservedCluster]:
+def open_cluster(settings: ClusterSettings) -> closing[ObservedCluster]:
     """Open a cluster and close it on exit."""
-    cluster = ObservedCluster(settings)
-    try:
-        yield cluster
-    finally:
-        cluster.close()
+    return closing(ObservedCluster(settings))

@@ -1,6 +1,6 @@
 """The offsets of sinks, which store them in their database instead of a consumer group."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 
@@ -10,19 +10,6 @@ from sluicemq.stores.port import Store
 from sluicemq.stores.store_id import IdentifiedStore
 lazy from sluicemq.stores.historical import StatisticsStore
 lazy from sluicemq.stores.messages import MessageStore
-
-Positions = Callable[[Iterable[int]], dict[int, int | None]]
-"""Partitions → the next offset of each; None if nothing is stored."""
-
-
-@dataclass(frozen=True)
-class Sink:
-    """One sink's database."""
-
-    name: str
-    topic: str
-    """The Kafka topic that it reads."""
-    positions: Positions
 
 
 @dataclass(frozen=True)
@@ -44,7 +31,6 @@ class Sinks:
         self._topics = topics
         self._statistics: StatisticsStore | None = None
         self._messages: MessageStore | None = None
-        self._opened: dict[str, Sink] = {}
         self._store: Store | None = None
 
     @property
@@ -92,14 +78,12 @@ class Sinks:
         """Raise `StoreVersionError` for a database of another release, which would otherwise look unavailable."""
         for name in self.names():
             with suppress(StoreUnavailableError, StoreUrlError):
-                self._open(name).positions([0])
+                self._positions(name, [0])
 
     def positions(self, name: str, partitions: Iterable[int]) -> dict[int, int | None] | None:
         """A sink's next offsets; None while its database is unavailable."""
         try:
-            if name not in self._opened:
-                self._opened[name] = self._open(name)
-            return self._opened[name].positions(partitions)
+            return self._positions(name, partitions)
         except StoreError:
             return None
 
@@ -125,14 +109,13 @@ class Sinks:
             self._store = open_store(self._urls.store or "", prefix=self._topics.prefix)
         return self._store
 
-    def _open(self, name: str) -> Sink:
+    def _positions(self, name: str, partitions: Iterable[int]) -> dict[int, int | None]:
         topic = self.names()[name]
         if topic == self._topics.historical:
-            return Sink(name, topic, self.statistics().positions)
+            return self.statistics().positions(partitions)
         if topic == self._topics.publishes:
-            return Sink(name, topic, self.messages().positions)
-        store = self._session_store()
-        return Sink(name, topic, lambda partitions: _persisted(store, partitions))
+            return self.messages().positions(partitions)
+        return _persisted(self._session_store(), partitions)
 
 
 def _persisted(store: Store, partitions: Iterable[int]) -> dict[int, int | None]:

@@ -4,7 +4,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 from admin.cluster.kafka import KafkaObserver
-from admin.kafka_topics import Difference, compare
+from admin.kafka_topics import compare
 from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
 from sluicemq.contracts.record_sizes import (
     RECORD_LIMIT,
@@ -157,9 +157,9 @@ class TopicList:
 def _differences(wanted: KafkaTopic | None, found: KafkaTopic | None) -> list[TopicDifference]:
     if wanted is None:
         return []
-    differences: list[Difference] = list(compare(wanted, found))
     return [
-        TopicDifference(difference.setting, difference.wanted, difference.found) for difference in differences
+        TopicDifference(difference.setting, difference.wanted, difference.found)
+        for difference in compare(wanted, found)
     ]
 
 

@@ -39,7 +39,6 @@ class Subscriber:
 
     filter: str
     qos: int
-    client: Client | None = None
     arrivals: list[Arrival] = field(default_factory=list)
     open_topics: set[str] = field(default_factory=set)
     """Topics whose end marker has not arrived."""
@@ -106,7 +105,6 @@ async def replay(
     subscribe_at: MqttAddress,
     progress: Progress = lambda _published, _acknowledged, _delivered: None,
     scripts: Sequence[RoamingScript] = (),
-    idle_timeout: float = IDLE_TIMEOUT,
 ) -> Outcome:
     """Publish `rate` readings per second, and wait until every subscriber has each topic's end marker.
 
@@ -141,7 +139,7 @@ async def replay(
 
         sent, acknowledgements = await _publish(readings, rate, devices, subscribers, on_progress)
         counter.update(len(sent))
-        await _wait_for_ends(subscribers, acknowledgements, idle_timeout)
+        await _wait_for_ends(subscribers, acknowledgements)
     finally:
         for task in travelling:
             task.cancel()
@@ -234,14 +232,14 @@ def _delivered(subscribers: Sequence[Subscriber]) -> int:
 
 
 async def _wait_for_ends(
-    subscribers: Sequence[Subscriber], acknowledgements: Sequence[asyncio.Future[int]], idle_timeout: float
+    subscribers: Sequence[Subscriber], acknowledgements: Sequence[asyncio.Future[int]]
 ) -> None:
     ends = {asyncio.ensure_future(each.complete.wait()) for each in subscribers}
     waiting: set[asyncio.Future[Any]] = {*ends, *acknowledgements}
     before = None
     now = (len(waiting), _delivered(subscribers))
     while waiting and before != now:
-        _, waiting = await asyncio.wait(waiting, timeout=idle_timeout)
+        _, waiting = await asyncio.wait(waiting, timeout=IDLE_TIMEOUT)
         before = now
         now = (len(waiting), _delivered(subscribers))
     for end in ends:

@@ -6,7 +6,7 @@ from admin.clients.sessions import ClientQuery
 from admin.clients.subscriptions import SubscriptionQuery
 from admin.clients.view import ClusterView
 from admin.cluster.cluster import ObservedCluster
-from admin.cluster.states import ALIVE, StateView
+from admin.cluster.states import StateView
 from admin.diagnosis.causes import Explanation, Facts, Question, explain, routed_topic
 from sluicemq.contracts.client_drops import ClientDrops, shortened
 from sluicemq.contracts.hook_trial import TrialResult, TrialWanted
@@ -62,7 +62,7 @@ def _from_view(client_id: str, view: ClusterView) -> Facts:
 
 def _try_hooks(question: Question, cluster: ObservedCluster, notes: list[str]) -> TrialResult | None:
     router = cluster.states.view.active_router()
-    if router is None or router[1].liveness != ALIVE:
+    if router is None:
         notes.append("No router is running, so every message waits until one starts.")
         return None
     if not router[0].hooks or question.topic.startswith("$"):  # such topics bypass the hooks

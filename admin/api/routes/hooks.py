@@ -10,7 +10,6 @@ from admin.api.dependencies import NeedsCluster
 from admin.api.unhooked import HIDDEN_TOPIC, SeesUnhooked
 from admin.clients.errors import ConflictError
 from admin.cluster.cluster import ObservedCluster
-from admin.cluster.states import ALIVE
 from sluicemq.contracts.hook_trial import HookCounts, TrialWanted
 from sluicemq.contracts.state_record import HOOKS_CHECK, HookState, RouterState
 
@@ -48,6 +47,6 @@ def count_effects(_: Viewer, cluster: NeedsCluster) -> list[HookCounts]:
 
 def _active_router(cluster: ObservedCluster) -> RouterState:
     found = cluster.states.view.active_router()
-    if found is None or found[1].liveness != ALIVE:
+    if found is None:
         raise ConflictError("no router is running")
     return found[0]

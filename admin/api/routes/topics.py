@@ -12,7 +12,6 @@ from admin.api.unhooked import SeesUnhooked
 from admin.clients.administered import AdministeredClients
 from admin.clients.search import matcher
 from admin.clients.topic_tree import Branch, fixed_branches, value_of, visible_branches
-from admin.errors import NotConfiguredError
 from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.identity.changes import record_change
 from sluicemq.identity.roles import UserRole
@@ -52,8 +51,6 @@ def show_topic_tree(
     only the retained topics.
     """
     check_plain_filter(filter)
-    if clients.topics is None:
-        raise NotConfiguredError("this admin server does not read messages")
     if sees_unhooked:
         snapshot = clients.topics.snapshot(filter, caller.user)
     else:

@@ -52,8 +52,6 @@ def _difference(row: Row) -> Cell:
 
 
 def _records(row: Row) -> str:
-    if row["records"] is None:
-        return ""
     return f"{'≤ ' if row['is_compacted'] else ''}{row['records']:,}"
 
 

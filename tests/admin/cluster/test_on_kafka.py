@@ -63,7 +63,7 @@ async def test_states_are_followed_and_forgotten(
         kafka, names.states, state_record.encode(GATEWAY), state_record.encode(ROUTER), (b"x", b"nothing")
     )
     await eventually(
-        lambda: cluster.nodes == ["gw1"] and cluster.overview().router.state == "running",
+        lambda: list(cluster.node_roles) == ["gw1"] and cluster.overview().router.state == "running",
         "both are seen",
         100,
     )
@@ -71,7 +71,7 @@ async def test_states_are_followed_and_forgotten(
     produce(kafka, names.states, state_record.encode(replace(GATEWAY, is_stopped=True)))
     await eventually(lambda: cluster.overview().nodes.stopped == ["gw1"], "it is seen to stop", 100)
     cluster.forget_node("gw1")
-    assert cluster.nodes == []
+    assert list(cluster.node_roles) == []
     again = ObservedCluster(ClusterSettings(kafka.bootstrap, names.prefix))  # reads it from Kafka
     assert again.nodes == []
     again.close()
