@@ -18,6 +18,7 @@ from admin.clients.errors import (
     RejectedError,
 )
 from admin.errors import AdminError, KafkaUnavailableError, NotConfiguredError
+from sluicemq.formats.errors import TopicError
 from sluicemq.identity.errors import (
     ChangedMeanwhileError,
     DatabaseUnavailableError,
@@ -46,6 +47,7 @@ _STATUS: tuple[tuple[type[Exception], HTTPStatus], ...] = (
     (NotFoundError, HTTPStatus.NOT_FOUND),
     (ConflictError, HTTPStatus.CONFLICT),
     (RejectedError, HTTPStatus.UNPROCESSABLE_ENTITY),
+    (TopicError, HTTPStatus.UNPROCESSABLE_ENTITY),
     (NotReadyError, HTTPStatus.SERVICE_UNAVAILABLE),
     (ClusterTimeoutError, HTTPStatus.GATEWAY_TIMEOUT),
 )
@@ -81,11 +83,9 @@ def add_problem_handlers(app: FastAPI) -> None:
         return problem(error.status, error.detail, error.headers)
 
     @app.exception_handler(IdentityError)
-    async def identity(_: Request, error: IdentityError) -> JSONResponse:
-        return problem(_status_of(error), str(error))
-
     @app.exception_handler(ClusterError)
-    async def cluster(_: Request, error: ClusterError) -> JSONResponse:
+    @app.exception_handler(TopicError)
+    async def by_type(_: Request, error: Exception) -> JSONResponse:
         headers = _RETRY_SOON if isinstance(error, NotReadyError) else None
         return problem(_status_of(error), str(error), headers)
 

@@ -1,5 +1,6 @@
 """Blocked and unauthorized clients."""
 
+from dataclasses import asdict
 from http import HTTPStatus
 
 from fastapi import APIRouter, Query
@@ -34,15 +35,7 @@ class BlockModel(BaseModel):
     @classmethod
     def of(cls, block: Block) -> BlockModel:
         """Convert a stored entry."""
-        return cls(
-            subject=block.subject,
-            value=block.value,
-            is_pattern=block.is_pattern,
-            reason=block.reason,
-            expires_at_ms=block.expires_at_ms,
-            mount_point=block.mount_point,
-            warnings=block.warnings(epoch_ms()),
-        )
+        return cls(**asdict(block), warnings=block.warnings(epoch_ms()))
 
     def block(self) -> Block:
         """Convert to the stored form."""

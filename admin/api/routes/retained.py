@@ -11,7 +11,6 @@ from admin.api.paging import Limit, Offset, Page, SearchOrPattern, Tenant
 from admin.api.unhooked import SeesUnhooked
 from admin.clients.errors import NotFoundError, RejectedError
 from admin.clients.retained import RetainedQuery
-from sluicemq.formats.errors import TopicError
 from sluicemq.formats.topics import parse_share, validate_filter
 
 router = APIRouter(prefix="/retained", tags=["retained messages"])
@@ -66,10 +65,7 @@ def delete_retained(_: Operator, clients: Clients, topic: Topic) -> None:
 
 
 def check_plain_filter(filter: str) -> None:
-    """Raise `RejectedError` unless it is a valid filter without a share prefix."""
-    try:
-        validate_filter(filter)
-        if parse_share(filter) is not None:
-            raise RejectedError("shared subscriptions receive no retained messages: remove the share prefix")
-    except TopicError as error:
-        raise RejectedError(str(error)) from None
+    """Raise `TopicError` or `RejectedError` unless it is a valid filter without a share prefix."""
+    validate_filter(filter)
+    if parse_share(filter) is not None:
+        raise RejectedError("shared subscriptions receive no retained messages: remove the share prefix")

@@ -14,9 +14,7 @@ from admin.cluster.receivers import Message, RouteTest, RoutingContext, route_te
 from admin.diagnosis.causes import Explanation, Question
 from admin.diagnosis.inquiry import inquire
 from sluicemq.contracts.session_record import CONNECTED
-from sluicemq.formats.errors import TopicError
 from sluicemq.formats.topics import MAX_TOPIC_BYTES, validate_topic
-from sluicemq.identity.errors import InvalidError
 
 router = APIRouter(tags=["cluster"])
 
@@ -51,27 +49,20 @@ class ClientQuestion(BaseModel):
 @router.post("/client/explain")
 def explain_client(asked: ClientQuestion, _: Viewer, clients: Clients, cluster: NeedsCluster) -> Explanation:
     """Say whether a client would get a message, and if not, why. Nothing is published."""
-    _check_topic(asked.topic)
+    validate_topic(asked.topic)
     return inquire(Question(**asked.model_dump()), clients.view, cluster, clients.waiting)
 
 
 @router.post("/route-test")
 def try_route(asked: RouteQuestion, _: Viewer, clients: Clients, cluster: NeedsCluster) -> RouteTest:
     """List the subscribers and delivery paths for a message, without publishing it."""
-    _check_topic(asked.topic)
+    validate_topic(asked.topic)
     table = cluster.table()
     strategies = cluster.share_strategies
     with clients.view.reading() as view:
         matching = view.subscriptions.find(SubscriptionQuery(topic=asked.topic), 0, sys.maxsize)[1]
         around = RoutingContext(cluster.names, lambda client: _is_connected(view, client), table, strategies)
         return route_test(Message(asked.topic, asked.qos, asked.client_id), matching, around)
-
-
-def _check_topic(topic: str) -> None:
-    try:
-        validate_topic(topic)
-    except TopicError as error:
-        raise InvalidError(str(error)) from None
 
 
 def _is_connected(view: ClusterView, client_id: str) -> bool | None:

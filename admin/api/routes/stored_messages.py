@@ -9,9 +9,7 @@ from admin.api.dependencies import NeedsMessageStore
 from admin.api.messages_models import PayloadModel, PropertiesModel
 from admin.api.paging import Limit, Offset, Page, Search
 from admin.api.unhooked import UnhookedViewer
-from admin.clients.errors import RejectedError
 from sluicemq.contracts import publish_record
-from sluicemq.formats.errors import TopicError
 from sluicemq.stores.messages import FoundMessage, MessageRange, StoredTopic
 
 router = APIRouter(prefix="/stored-messages", tags=["stored messages"])
@@ -77,10 +75,7 @@ def list_stored_messages(
     limit: Limit = 100,
 ) -> StoredMessagesModel:
     """Read a topic's stored messages. Large ones shorten a page, so continue at `next_offset` until one is empty."""
-    try:
-        page = store.page(MessageRange(topic, from_offset, to_offset, limit=limit, newest=newest), PAGE_BYTES)
-    except TopicError as error:
-        raise RejectedError(str(error)) from None
+    page = store.page(MessageRange(topic, from_offset, to_offset, limit=limit, newest=newest), PAGE_BYTES)
     return StoredMessagesModel(
         topic=topic,
         first_offset=page.first_offset,

@@ -9,9 +9,8 @@ from admin.api.caller import Clients, Operator, Viewer
 from admin.api.clients_models import GivenSubscription, SubscriptionModel
 from admin.api.paging import Limit, Offset, Page, SearchOrPattern, Tenant, page
 from admin.api.routes.clients import ClientId
-from admin.clients.errors import NotFoundError, RejectedError
+from admin.clients.errors import NotFoundError
 from admin.clients.subscriptions import ShareGroup, SubscriptionQuery
-from sluicemq.formats.errors import TopicError
 from sluicemq.formats.topics import canonical_filter, validate_topic
 
 router = APIRouter(tags=["subscriptions"])
@@ -37,10 +36,7 @@ def list_subscriptions(
 ) -> Page[SubscriptionModel]:
     """List subscriptions of all clients."""
     if topic is not None:
-        try:
-            validate_topic(topic)
-        except TopicError as error:
-            raise RejectedError(str(error)) from None
+        validate_topic(topic)
     wanted = None if filter is None else canonical_filter(filter)
     query = SubscriptionQuery(search, wanted, topic, share_group, node, sort, descending, client_id, tenant)
     with clients.view.reading() as view:

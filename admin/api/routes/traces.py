@@ -12,7 +12,6 @@ from admin.api.unhooked import UnhookedViewer
 from admin.clients.errors import RejectedError
 from admin.cluster.running_traces import TraceReport
 from sluicemq.contracts.trace_record import LONGEST_SECONDS
-from sluicemq.formats.errors import TopicError
 from sluicemq.formats.topics import MAX_TOPIC_BYTES, validate_filter
 
 router = APIRouter(prefix="/traces", tags=["traces"])
@@ -33,11 +32,8 @@ def start_trace(_: Operator, cluster: NeedsCluster, wanted: NewTrace) -> TraceRe
     """Trace the messages of a client or a topic filter on all gateways. Payloads are never included."""
     if wanted.client_id is None and wanted.filter is None:
         raise RejectedError("nothing to trace: give a client id, a topic filter or both")
-    try:
-        if wanted.filter is not None:
-            validate_filter(wanted.filter)
-    except TopicError as error:
-        raise RejectedError(str(error)) from None
+    if wanted.filter is not None:
+        validate_filter(wanted.filter)
     return cluster.traces.start(wanted.client_id, wanted.filter, wanted.seconds)
 
 

@@ -11,7 +11,6 @@ from admin.api.caller import Administrator, AppServices, Viewer
 from admin.api.path_names import PathName
 from admin.api.problems import ProblemError
 from admin.api.revisions import Revision
-from sluicemq.identity.logins import Login
 from sluicemq.identity.roles import UserRole
 from sluicemq.identity.users import User, check_password
 
@@ -65,16 +64,6 @@ class TokenModel(BaseModel):
     name: str
     created_at_ms: int
     expires_at_ms: int
-
-    @classmethod
-    def of(cls, login: Login) -> TokenModel:
-        """Convert a stored token."""
-        return cls(
-            user=login.user,
-            name=login.name or "",
-            created_at_ms=login.created_at_ms,
-            expires_at_ms=login.expires_at_ms,
-        )
 
 
 class NewToken(BaseModel):
@@ -145,7 +134,9 @@ def change_own_password(
 def list_tokens(caller: Viewer, services: AppServices) -> list[TokenModel]:
     """List your API tokens. Administrators see those of all users."""
     whose = None if caller.login.role is UserRole.ADMINISTRATOR else caller.user
-    return [TokenModel.of(login) for login in services.logins.list_tokens(whose)]
+    return [
+        TokenModel.model_validate(login, from_attributes=True) for login in services.logins.list_tokens(whose)
+    ]
 
 
 @router.post("/tokens", status_code=HTTPStatus.CREATED)

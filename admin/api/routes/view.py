@@ -1,5 +1,7 @@
 """The status of the API's in-memory view of the cluster."""
 
+from dataclasses import asdict
+
 from fastapi import APIRouter
 from pydantic import BaseModel
 
@@ -37,8 +39,9 @@ def show_view(_: Viewer, services: AppServices) -> ViewModel:
     status = view.follower.status()
     with view.lock:
         return ViewModel(
-            state=status.state, detail=status.detail, records_read=status.records_read,
-            records_behind=status.records_behind, sessions=len(view.sessions),
-            connected=view.sessions.connected, subscriptions=len(view.subscriptions),
-            retained=len(view.retained), loaded_in_ms=status.loaded_in_ms,
-        )  # fmt: skip
+            **asdict(status),
+            sessions=len(view.sessions),
+            connected=view.sessions.connected,
+            subscriptions=len(view.subscriptions),
+            retained=len(view.retained),
+        )
