@@ -10,7 +10,8 @@ This module must import no library.
 """
 
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 
 from sluicemq.contracts.admin_error import AdminError as AdminError
 
@@ -41,3 +42,12 @@ def exit_status_of(act: Callable[[], object]) -> int:
         sys.stderr.write(f"{error}\n")
         return error.exit_status
     return 0
+
+
+@contextmanager
+def reported_as(kind: type[AdminError], *causes: type[Exception]) -> Iterator[None]:
+    """Raise `kind` for one of the `causes` in the block, with its message as a sentence."""
+    try:
+        yield
+    except causes as error:
+        raise kind(f"{error}.") from error

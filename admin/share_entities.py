@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from admin.errors import AdminError
+from admin.errors import AdminError, reported_as
 from admin.kafka_topics import AUTOMATIC, TopicAdministration
 from sluicemq.contracts.application_shares import filter_of
 from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics, parse_topic_properties
@@ -87,11 +87,9 @@ def entity_topic(
     """
     if is_group(canonical_filter(filter)):
         raise AdminError(f"{filter} includes a share group: give only the filter; all groups use its topic.")
-    try:
+    with reported_as(AdminError, ContractError):
         validate_filter(filter)
         settings = parse_topic_properties(properties)
-    except ContractError as error:
-        raise AdminError(f"{error}.") from error
     return names.of_application_share(filter, partitions, settings)
 
 

@@ -17,7 +17,7 @@ from admin.cli.kafka_options import (
     topic_overrides,
 )
 from admin.cli.telemetry import ListenMetrics, LogFormatName, LogLevelName, read_telemetry
-from admin.errors import AdminError, UsageError
+from admin.errors import AdminError, UsageError, reported_as
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.telemetry.addresses import ADMIN_ADDRESS, http_url
 lazy from admin.clients.administered import AdministeredClients, open_clients
@@ -170,10 +170,8 @@ def _open_clients(kafka: KafkaConnection, prefix: str, store: str | None) -> Adm
     Raises:
         UsageError: The prefix or the store URL is invalid.
     """
-    try:
+    with reported_as(UsageError, ContractError, StoreUrlError):
         if store is None:
             return open_clients(kafka, prefix, None)
         require_known_scheme(store)
         return open_clients(kafka, prefix, lambda: open_store(store, prefix=prefix))
-    except (ContractError, StoreUrlError) as error:
-        raise UsageError(f"{error}.") from error

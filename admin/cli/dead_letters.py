@@ -16,7 +16,7 @@ from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, clus
 from admin.cli.listing import AsJson, Limit, Listing, Search
 from admin.cli.times import parse_time
 from admin.cluster.dead_letters import DeadLetter, DeadLetters
-from admin.errors import AdminError, UsageError
+from admin.errors import AdminError, UsageError, reported_as
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 lazy from admin.clients.errors import ClusterError
 lazy from admin.formatting import counted
@@ -116,7 +116,5 @@ def resend(
 @contextmanager
 def _opened(name: str, kafka: str | None, config: Path | None, prefix: str) -> Iterator[DeadLetters]:
     topics = topic_names(prefix)
-    try:
+    with reported_as(AdminError, ClusterError):
         yield DeadLetters(cluster_connection(kafka, config, topics), topics, name)
-    except ClusterError as error:
-        raise AdminError(f"{error}.") from error

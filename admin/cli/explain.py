@@ -11,7 +11,7 @@ import typer
 from admin.cli.cells import plain
 from admin.cli.console import out
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, cluster_connection, topic_names
-from admin.errors import AdminError, UsageError
+from admin.errors import AdminError, UsageError, reported_as
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 lazy from admin.clients.errors import ClusterError
 lazy from admin.clients.queued import QueuedMessages
@@ -56,24 +56,20 @@ def explain(
     Exit status 1 if it would not.
     """
     topics = topic_names(topic_prefix)
-    try:
+    with reported_as(UsageError, TopicError, StoreUrlError):
         validate_topic(topic)
         if store is not None:
             require_known_scheme(store)
-    except (TopicError, StoreUrlError) as error:
-        raise UsageError(f"{error}.") from error
     read = [topics.sessions, topics.subscriptions, topics.states, topics.command_answers]
     connection = cluster_connection(kafka, kafka_config, topics, read=read)
     opener = None if store is None else partial(open_store, store, prefix=topics.prefix)
-    try:
-        with (
-            open_cluster(ClusterSettings(connection, topics.prefix)) as cluster,
-            loaded(*follow_sessions(connection, topics)) as view,
-            closing(QueuedMessages(connection, topics, opener)) as queues,
-        ):
-            explanation = inquire(Question(client, topic, qos, publisher, payload), view, cluster, queues)
-    except ClusterError as error:
-        raise AdminError(f"{error}.") from error
+    with (
+        reported_as(AdminError, ClusterError),
+        open_cluster(ClusterSettings(connection, topics.prefix)) as cluster,
+        loaded(*follow_sessions(connection, topics)) as view,
+        closing(QueuedMessages(connection, topics, opener)) as queues,
+    ):
+        explanation = inquire(Question(client, topic, qos, publisher, payload), view, cluster, queues)
     if as_json:
         typer.echo(json.dumps(asdict(explanation)))
     else:

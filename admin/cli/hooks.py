@@ -14,7 +14,7 @@ from rich.text import Text
 from admin.cli.cells import plain
 from admin.cli.console import notify, out
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
-from admin.errors import AdminError, UsageError
+from admin.errors import AdminError, UsageError, reported_as
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 lazy from admin.stack.spark_submit import submit_command, submit_environment
 lazy from sluicemq.configuration.startup import configured_text
@@ -44,10 +44,8 @@ def check(
     Without Kafka options it only validates. Exit status 1 if the file is invalid.
     """
     topics = topic_names(topic_prefix)
-    try:
+    with reported_as(UsageError, TopicError):
         validate_filter(topic)
-    except TopicError as error:
-        raise UsageError(f"{error}.") from error
     options = [f"--hooks={file}", f"--topic-prefix={topics.prefix}", f"--topic={topic}", f"--last={last}"]
     has_kafka = bool(kafka or kafka_config or configured_text(CONFIG_VARIABLE))
     if has_kafka:

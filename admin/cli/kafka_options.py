@@ -8,7 +8,7 @@ import typer
 
 from admin.cli.console import notify
 from admin.cli.local_stack import kafka_hint
-from admin.errors import UsageError
+from admin.errors import UsageError, reported_as
 from sluicemq.contracts.topic_overrides import OVERRIDES_VARIABLE, RETENTION_VARIABLE, TopicOverrides
 lazy from admin.kafka_errors import admin_errors
 lazy from sluicemq.configuration.sources import file_table
@@ -147,17 +147,13 @@ def existing_cluster(servers: str | None, config: Path | None) -> KafkaConnectio
 
 def topic_names(prefix: str) -> KafkaTopics:
     """The topics under `--topic-prefix`; raises UsageError if it is invalid."""
-    try:
+    with reported_as(UsageError, ContractError):
         return KafkaTopics(prefix)
-    except ContractError as error:
-        raise UsageError(f"{error}.") from error
 
 
 def topic_overrides(rules: Sequence[str] | None, retention: str | None = None) -> TopicOverrides:
     """The environment's overrides, followed by those of `--topic-config`; raises UsageError if one is invalid."""
-    try:
+    with reported_as(UsageError, ContractError):
         given = TopicOverrides.parse(";".join(rules or ()))
-    except ContractError as error:
-        raise UsageError(f"{error}.") from error
     with admin_errors():
         return configured_overrides(retention) + given

@@ -10,7 +10,7 @@ import typer
 
 from admin.cli.console import notify
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, cluster_connection, topic_names
-from admin.errors import AdminError
+from admin.errors import AdminError, reported_as
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 lazy from admin.clients.errors import ClusterError
 lazy from admin.cluster.cluster import ClusterSettings, ObservedCluster, open_cluster
@@ -61,11 +61,8 @@ def remove(
 @contextmanager
 def _cluster(kafka: str | None, config: Path | None, prefix: str) -> Iterator[ObservedCluster]:
     connection = cluster_connection(kafka, config, topic_names(prefix))
-    try:
-        with open_cluster(ClusterSettings(connection, prefix)) as cluster:
-            yield cluster
-    except ClusterError as error:
-        raise AdminError(f"{error}.") from error
+    with reported_as(AdminError, ClusterError), open_cluster(ClusterSettings(connection, prefix)) as cluster:
+        yield cluster
 
 
 def _follow(cluster: ObservedCluster, node: str, rate: float, *, until_empty: bool) -> None:

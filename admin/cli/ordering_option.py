@@ -4,7 +4,7 @@ from typing import Annotated
 
 import typer
 
-from admin.errors import UsageError
+from admin.errors import UsageError, reported_as
 lazy from sluicemq.contracts.ordering import OrderingRules
 lazy from sluicemq.formats.errors import ContractError
 
@@ -22,7 +22,5 @@ OrderingRule = Annotated[
 
 def ordering_rules(given: list[str] | None) -> OrderingRules | None:
     """The rules of the option, or None without it; raises UsageError if one is invalid."""
-    try:
+    with reported_as(UsageError, ContractError):
         return OrderingRules.parse(given) if given else None
-    except ContractError as error:
-        raise UsageError(f"{error}.") from error

@@ -6,7 +6,7 @@ import typer
 
 from admin.cli.console import notify
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, cluster_connection, topic_names
-from admin.errors import AdminError, UsageError
+from admin.errors import AdminError, UsageError, reported_as
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 lazy from admin.clients.commands import ROUND_TRIPS, TIMEOUT_SECONDS, Commands
 lazy from admin.clients.errors import ClusterError, RejectedError
@@ -46,18 +46,13 @@ def hand_sessions_over(
         raise UsageError("Give --from, --client or both, to say which sessions are meant.")
     if bool(successor) == withdraw:
         raise UsageError("Give either --to or --withdraw.")
-    try:
+    with reported_as(UsageError, RejectedError):
         wanted = Handover(successor or "", holder or ANY_LOGIN, client)
-    except RejectedError as error:
-        raise UsageError(f"{error}.") from error
     topics = topic_names(topic_prefix)
     read = [topics.sessions, topics.subscriptions]
     connection = cluster_connection(kafka, kafka_config, topics, read=read, write=[topics.session_requests])
     commands = Commands(connection, topics, Writer(connection))
-    try:
-        with loaded(*follow_sessions(connection, topics)) as view:
-            seconds = round_trip(connection).limit(TIMEOUT_SECONDS, ROUND_TRIPS)
-            count = hand_over(wanted, view, commands, seconds)
-    except ClusterError as error:
-        raise AdminError(f"{error}.") from error
+    with reported_as(AdminError, ClusterError), loaded(*follow_sessions(connection, topics)) as view:
+        seconds = round_trip(connection).limit(TIMEOUT_SECONDS, ROUND_TRIPS)
+        count = hand_over(wanted, view, commands, seconds)
     notify(f"{wanted.described(counted(count, 'session'))}.")

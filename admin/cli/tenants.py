@@ -17,7 +17,7 @@ from admin.cli.identity_database import plain_errors
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, cluster_connection, topic_names
 from admin.cli.listing import AsJson, Limit, Listing, Search
 from admin.cli.status_page import dropped_of_one
-from admin.errors import AdminError, UsageError
+from admin.errors import AdminError, UsageError, reported_as
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 lazy from admin.clients.errors import ClusterError
 lazy from admin.clients.view import ClusterView, follow_cluster, loaded
@@ -130,14 +130,12 @@ def tenant_named(text: str) -> str:
 @contextmanager
 def observed(kafka: KafkaConnection, topic_prefix: str) -> Iterator[tuple[ClusterView, StateView]]:
     """Load a cluster's sessions and retained messages, and follow them for the time of a block."""
-    try:
-        with (
-            open_cluster(ClusterSettings(kafka, topic_prefix)) as cluster,
-            loaded(*follow_cluster(kafka, cluster.names)) as view,
-        ):
-            yield view, cluster.states.view
-    except ClusterError as error:
-        raise AdminError(f"{error}.") from error
+    with (
+        reported_as(AdminError, ClusterError),
+        open_cluster(ClusterSettings(kafka, topic_prefix)) as cluster,
+        loaded(*follow_cluster(kafka, cluster.names)) as view,
+    ):
+        yield view, cluster.states.view
 
 
 class TenantPage:

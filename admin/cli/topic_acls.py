@@ -9,7 +9,7 @@ from typing import Annotated
 import typer
 
 from admin.cli.kafka_options import TopicPrefix, topic_names
-from admin.errors import UsageError
+from admin.errors import UsageError, reported_as
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 lazy from sluicemq.formats.errors import ContractError
 lazy from sluicemq.kafka_io.admin.acls import edge_acls
@@ -37,10 +37,8 @@ def acls(
     principal = f"User:{node}" if principal is None else principal
     if "" in (application or ()):
         raise UsageError("--application is empty: give a client id.")
-    try:
+    with reported_as(UsageError, ContractError):
         grants = edge_acls(topic_names(topic_prefix), node, application or ())
-    except ContractError as error:
-        raise UsageError(f"{error}.") from error
     if not (re.fullmatch(r"\w+:.+", principal) and principal.isprintable()):
         raise UsageError(f"Invalid principal {principal!r}: write TYPE:NAME, such as User:{node}.")
     if as_json:

@@ -22,7 +22,7 @@ from admin.cli.kafka_options import (
 from admin.cli.ordering_option import OrderingRule, ordering_rules
 from admin.cli.topic_acls import acls
 from admin.cli.topic_growth import grow
-from admin.errors import AdminError, UsageError
+from admin.errors import AdminError, UsageError, reported_as
 from admin.topic_audit import DEFAULT_PARTITIONS, TopicAudit, is_advisory, shared_topics
 from sluicemq.formats.message_topics import DEFAULT_PREFIX, LARGEST_PACKET_BYTES, MAX_PACKET_BYTES
 lazy from admin.formatting import counted
@@ -329,10 +329,8 @@ def _node_topics(names: KafkaTopics, nodes: list[str] | None, role: str) -> list
     if role != "combined" and not nodes:
         raise UsageError(f"--role {role} applies to no node: add --node.")
     topics_of = names.of_edge if role == "edge" else names.of_node
-    try:
+    with reported_as(UsageError, ContractError):
         return [topic for node in dict.fromkeys(nodes or []) for topic in topics_of(node)]
-    except ContractError as error:
-        raise UsageError(f"{error}.") from error
 
 
 def _audit(

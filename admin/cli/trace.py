@@ -18,7 +18,7 @@ from admin.cli.kafka_options import (
     TopicPrefix,
     cluster_connection,
 )
-from admin.errors import UsageError
+from admin.errors import UsageError, reported_as
 from admin.traced_messages import TracedMessage, TracedMessages, describe_step, is_failure, step_time_ms
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 lazy from admin.traces import Trace
@@ -96,12 +96,10 @@ def trace(
     if not client and not topic:
         raise UsageError("Nothing to trace: give --client, --topic or both.")
     seconds = parse_seconds(for_)
-    try:
+    with reported_as(UsageError, ContractError, TopicError):
         topics = KafkaTopics(topic_prefix)
         if topic:
             validate_filter(topic)
-    except (ContractError, TopicError) as error:
-        raise UsageError(f"{error}.") from error
     connection = cluster_connection(
         kafka, kafka_config, topics, read=[topics.trace_steps], write=[topics.traces]
     )
