@@ -1,9 +1,10 @@
 """Page widgets: headings, notices, description lists and key figures."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 
 from nicegui import ui
 
+from admin.console.charts import lines
 from admin.console.listing import Cell
 from admin.console.view import HOME
 
@@ -89,3 +90,24 @@ class Figures:
         """Update a figure and its note."""
         for label, text in zip(self._shown[key], (figure, note), strict=True):
             label.set_text(text)
+
+
+def card(title: str) -> ui.element:
+    """A section with a heading, to be filled in a `with` block."""
+    with ui.element("section").classes("card") as section:
+        heading(2, title)
+    return section
+
+
+def chart_card(title: str, description: str) -> ui.echart:
+    """An empty line chart; `description` is for screen readers."""
+    with card(title):
+        chart = ui.echart(lines([]), renderer="svg").classes("chart")
+    chart.props["role"] = "img"
+    chart.props["aria-label"] = f"Chart: {description}"
+    return chart
+
+
+def primary_button(label: str, on_click: Callable[[], object]) -> None:
+    """A page's main action."""
+    ui.button(label, on_click=on_click).props("unelevated no-caps text-color=on-accent")

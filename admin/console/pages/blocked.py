@@ -11,7 +11,7 @@ from admin.console.fields import choice_field, text_field
 from admin.console.listing import Action, Cell, Column, Listing, Row, paged
 from admin.console.shell import console_page
 from admin.console.view import View
-from admin.console.widgets import page_head
+from admin.console.widgets import page_head, primary_button
 from admin.formatting import ago, counted, timestamp
 from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.mount_points import split_client_id
@@ -79,8 +79,6 @@ async def blocked(view: View) -> None:
         "Clients rejected by client ID, user name or address, regardless of their credentials.",
     )
 
-    listing: Listing
-
     def unblock(row: Row) -> None:
         confirm_removal(
             view,
@@ -98,9 +96,7 @@ async def blocked(view: View) -> None:
 
     if view.may_change:
         with buttons:
-            ui.button("Block a client", on_click=lambda: block_dialog(view, "client-id", "", listing)).props(
-                "unelevated no-caps text-color=on-accent"
-            )
+            primary_button("Block a client", lambda: block_dialog(view, "client-id", "", listing))
     listing = Listing(
         view,
         "blocked",
@@ -142,8 +138,6 @@ def _until(row: Row) -> Cell:
 async def unauthorized(view: View) -> None:
     """List recently rejected clients."""
     buttons = page_head("Unauthorized clients", "Clients rejected in the last three days, newest first.")
-
-    listing: Listing
 
     async def forget(row: Row) -> None:
         with view.showing_errors():

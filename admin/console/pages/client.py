@@ -13,7 +13,7 @@ from admin.console.pages.client_subscriptions import ClientSubscriptions
 from admin.console.pages.clients import STATES
 from admin.console.shell import console_page
 from admin.console.view import View
-from admin.console.widgets import facts, heading, link, page_head
+from admin.console.widgets import card, facts, link, page_head
 from admin.formatting import counted, exact_duration, timestamp
 
 REFRESH_SECONDS = 5.0
@@ -33,13 +33,11 @@ async def client(view: View) -> None:
     async def refresh() -> None:
         with view.showing_errors():
             found = await view.calls.get("/client", client_id=client_id)
-            content.clear()
-            with content:
+            with content.clear():
                 _show(view, found)
             if view.may_change and offered != [found["is_connected"]]:
                 offered[:] = [found["is_connected"]]
-                buttons.clear()
-                with buttons:
+                with buttons.clear():
                     _show_actions(view, found, refresh)
 
     await refresh()
@@ -80,11 +78,9 @@ def _show(view: View, found: dict[str, Any]) -> None:
             if view.may_change:
                 link("Trace this client", f"/trace?client={name}")
     with ui.element("div").classes("grid"):
-        with ui.element("section").classes("card"):
-            heading(2, "Connection")
+        with card("Connection"):
             facts(_connection(found))
-        with ui.element("section").classes("card"):
-            heading(2, "Session")
+        with card("Session"):
             facts(_session(found))
 
 

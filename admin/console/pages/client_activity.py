@@ -8,7 +8,7 @@ from admin.cluster.drops import amount
 from admin.console.calls import ApiError
 from admin.console.listing import Cell
 from admin.console.view import View
-from admin.console.widgets import facts, heading
+from admin.console.widgets import card, facts
 from admin.formatting import ago, counted, size
 from sluicemq.contracts.wall_clock import epoch_ms
 
@@ -29,8 +29,7 @@ async def show_activity(view: View, client_id: str, place: ui.element) -> None:
 
 
 def _card(title: str, items: Facts, if_empty: str) -> None:
-    with ui.element("section").classes("card"):
-        heading(2, title)
+    with card(title):
         if items:
             facts(items)
         else:

@@ -6,7 +6,7 @@ from admin.console.dialogs import confirm_removal, form_dialog
 from admin.console.fields import choice_field, number_field, text_field
 from admin.console.listing import Action, Cell, Column, Listing, Row, paged
 from admin.console.view import View
-from admin.console.widgets import heading
+from admin.console.widgets import heading, primary_button
 
 QOS = {"0": "0: at most once", "1": "1: at least once", "2": "2: exactly once"}
 _RETAINED = {
@@ -28,9 +28,7 @@ class ClientSubscriptions:
                 heading(2, "Subscriptions")
             if view.may_change:
                 with ui.element("div").classes("buttons"):
-                    ui.button("Subscribe", on_click=lambda: self._edit(None)).props(
-                        "unelevated no-caps text-color=on-accent"
-                    )
+                    primary_button("Subscribe", lambda: self._edit(None))
         acting = (
             (Action("Change", self._edit), Action("Remove", self._remove, danger=True))
             if view.may_change

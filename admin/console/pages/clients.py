@@ -28,7 +28,6 @@ def client_cell(client_id: str, note: str | None = None) -> Cell:
 async def clients(view: View) -> None:
     """List all sessions."""
     page_head("Clients", "The sessions of connected and offline clients.")
-    listing: Listing
 
     def drop(row: Row) -> None:
         disconnect(view, row["client_id"], listing.refresh)

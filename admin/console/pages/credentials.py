@@ -13,7 +13,7 @@ from admin.console.pages.providers import show_open_access
 from admin.console.rule_text import rules_cell
 from admin.console.shell import console_page
 from admin.console.view import View
-from admin.console.widgets import page_head
+from admin.console.widgets import page_head, primary_button
 from sluicemq.identity.limits import Limits
 
 _KINDS = {"basic": "Basic", "x509": "X.509", "scram": "SCRAM"}
@@ -35,7 +35,6 @@ async def credentials(view: View) -> None:
         show_open_access((await view.calls.get("/authentication"))["nodes"])
 
     findings = ui.element("div").classes("notices")
-    listing: Listing
 
     async def imported(report: Report) -> None:
         await listing.refresh()
@@ -81,9 +80,7 @@ async def credentials(view: View) -> None:
         ui.button("Export").props(f'outline no-caps download=credentials.csv href="{PREFIX}/credentials.csv"')
         if view.may_change:
             ui.button("Import", on_click=open_import).props("outline no-caps")
-            ui.button("New credentials", on_click=lambda: edit(None)).props(
-                "unelevated no-caps text-color=on-accent"
-            )
+            primary_button("New credentials", lambda: edit(None))
     listing = Listing(
         view,
         "credentials",

@@ -18,7 +18,6 @@ REFRESH_SECONDS = 5.0
 async def delayed(view: View) -> None:
     """List delayed messages, soonest first."""
     page_head("Delayed messages", "Messages sent to $delayed/SECONDS/TOPIC wait here until they are due.")
-    listing: Listing
 
     def cancel(row: Row) -> None:
         confirm_removal(

@@ -9,7 +9,7 @@ from admin.console.charts import Point, Series, lines
 from admin.console.fields import choice_field
 from admin.console.shell import console_page
 from admin.console.view import View
-from admin.console.widgets import heading, page_head
+from admin.console.widgets import chart_card, page_head
 from sluicemq.contracts.wall_clock import epoch_ms
 
 _SPANS = {
@@ -51,7 +51,7 @@ async def history(view: View) -> None:
         span = choice_field("Time range", _SPANS, "3600")
         node = choice_field("Node", {_ALL: "All nodes", **{name: name for name in known["nodes"]}}, _ALL)
     with ui.element("div").classes("grid"):
-        charts = {title: _chart(title) for title, _ in _CHARTS}
+        charts = {title: chart_card(f"{title} per second", f"{title}, per second") for title, _ in _CHARTS}
 
     async def show() -> None:
         with view.showing_errors():
@@ -69,15 +69,6 @@ async def history(view: View) -> None:
     span.on_value_change(show)
     node.on_value_change(show)
     await show()
-
-
-def _chart(title: str) -> ui.echart:
-    with ui.element("section").classes("card"):
-        heading(2, f"{title} per second")
-        chart = ui.echart(lines([]), renderer="svg").classes("chart")
-        chart.props["role"] = "img"
-        chart.props["aria-label"] = f"Chart: {title}, per second"
-    return chart
 
 
 def _total_rates(found: dict[str, Any], counters: dict[str, str]) -> list[Series]:

@@ -24,7 +24,6 @@ _ENDED = {"silent": "Unresponsive", "stopped": "Stopped"}
 async def integrations(view: View) -> None:
     """All integrations."""
     page_head("Integrations", "Bridges, webhooks and Kafka topics. The counts begin at the worker's start.")
-    listing: Listing
 
     def forget(row: Row) -> None:
         confirm_removal(

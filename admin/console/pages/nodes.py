@@ -13,7 +13,7 @@ from admin.console.fields import number_field
 from admin.console.listing import Action, Cell, Column, Listing, Row, unpaged
 from admin.console.shell import console_page
 from admin.console.view import View, sentence
-from admin.console.widgets import facts, heading, notice, page_head
+from admin.console.widgets import card, facts, notice, page_head
 from admin.formatting import ago, counted, duration, listed, node_kind, rate, size, timestamp
 from sluicemq.contracts.state_record import BUSY_WAIT_SECONDS, COORDINATOR, EDGE
 from sluicemq.contracts.wall_clock import epoch_ms
@@ -31,7 +31,6 @@ NODE_STATES = {
 async def nodes(view: View) -> None:
     """All nodes."""
     page_head("Nodes", "Edges accept clients, coordinators manage sessions, and combined gateways do both.")
-    listing: Listing
 
     def forget(row: Row) -> None:
         confirm_removal(
@@ -164,8 +163,7 @@ async def node(view: View) -> None:
     async def refresh() -> None:
         with view.showing_errors():
             found = await view.calls.get(f"/nodes/{encode_name(name)}")
-            content.clear()
-            with content:
+            with content.clear():
                 _show_node(found)
 
     await refresh()
@@ -179,25 +177,19 @@ def _show_node(found: dict[str, Any]) -> None:
     if authentication["error"]:
         notice(sentence(authentication["error"]), "bad")
     with ui.element("div").classes("grid"):
-        with ui.element("section").classes("card"):
-            heading(2, node_kind(found["role"]).capitalize())
+        with card(node_kind(found["role"]).capitalize()):
             facts(_details(found))
         if found["admission"]:
-            with ui.element("section").classes("card"):
-                heading(2, "Connects")
+            with card("Connects"):
                 facts(_connects(found["admission"], found["counters"]))
         if found["spool"]:
-            with ui.element("section").classes("card"):
-                heading(2, "Spool")
+            with card("Spool"):
                 facts(_spool(found["spool"], found["seen_ms_ago"]))
         if found["role"] != EDGE:
-            with ui.element("section").classes("card"):
-                heading(2, "Router probes")
+            with card("Router probes"):
                 facts(_routing(found["router"]))
-    with ui.element("section").classes("card"):
-        heading(2, "Counters since startup")
-        with ui.element("div").classes("counted"):
-            facts(labelled(found["counters"]))
+    with card("Counters since startup"), ui.element("div").classes("counted"):
+        facts(labelled(found["counters"]))
 
 
 def _details(found: dict[str, Any]) -> list[tuple[str, Cell | str]]:

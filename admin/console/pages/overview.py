@@ -12,7 +12,7 @@ from admin.console.charts import Point, Series, lines
 from admin.console.listing import Cell
 from admin.console.shell import console_page
 from admin.console.view import View, sentence
-from admin.console.widgets import Figures, facts, heading, notice, page_head
+from admin.console.widgets import Figures, chart_card, facts, heading, notice, page_head
 from admin.formatting import counted, listed, rate, timestamp
 from sluicemq.contracts.state_record import DiskState
 from sluicemq.telemetry.escaping import printable
@@ -85,7 +85,9 @@ async def overview(view: View) -> None:
     notices = ui.element("div").classes("notices")
     disk = ui.label().classes("soft")
     with ui.element("div").classes("grid"):
-        charts = {name: _chart(title) for name, title in _CHARTS.items()}
+        charts = {
+            name: chart_card(title, f"{title}, over the last 15 minutes") for name, title in _CHARTS.items()
+        }
     drops = ui.element("section").classes("card")  # below the charts, which the first drop must not move
     drops.set_visibility(False)
 
@@ -131,15 +133,6 @@ def router_state(router: dict[str, Any]) -> tuple[str, str]:
     """The label and tone of the router, as `/router` or `/overview` describes it."""
     label, tone = ROUTER_STATES.get(router["state"], (router["state"], ""))
     return ("Failing", "bad") if router["failing"] and tone != "bad" else (label, tone)
-
-
-def _chart(title: str) -> ui.echart:
-    with ui.element("section").classes("card"):
-        heading(2, title)
-        chart = ui.echart(lines([]), renderer="svg").classes("chart")
-        chart.props["role"] = "img"
-        chart.props["aria-label"] = f"Chart: {title}, over the last 15 minutes"
-    return chart
 
 
 def _show_figures(figures: Figures, found: dict[str, Any]) -> None:

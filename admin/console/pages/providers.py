@@ -28,8 +28,7 @@ async def providers(view: View) -> None:
     async def refresh() -> None:
         with view.showing_errors():
             found = await view.calls.get("/authentication")
-            content.clear()
-            with content:
+            with content.clear():
                 await _Order(view, found, refresh).show()
 
     await refresh()

@@ -28,8 +28,7 @@ async def publish(view: View) -> None:
     async def send() -> None:
         with view.showing_errors():
             done = await view.calls.send("POST", "/messages", fields.given())
-            result.clear()
-            with result:
+            with result.clear():
                 if done["is_published"]:
                     notice(f"Published on {done['topic']} at {timestamp(done['due_at_ms'])}.", "good")
                 else:

@@ -18,7 +18,6 @@ from sluicemq.contracts.wall_clock import epoch_ms
 async def retained(view: View) -> None:
     """List retained messages."""
     buttons = page_head("Retained messages", "Each topic's retained message is sent to new subscribers.")
-    listing: Listing
     matching: ui.input
     system: ui.checkbox
 

@@ -63,8 +63,7 @@ async def route_test(view: View) -> None:
                     "payload": typed(payload.value),
                 }
                 explanation = await view.calls.send("POST", "/client/explain", asked | question)
-            result.clear()
-            with result:
+            with result.clear():
                 if explanation is not None:
                     _show_explanation(explanation)
                 await _show(view, found)

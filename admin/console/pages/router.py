@@ -10,7 +10,7 @@ from admin.console.listing import Action, Cell, Column, Listing, Row, unpaged
 from admin.console.pages.overview import router_state
 from admin.console.shell import console_page
 from admin.console.view import View, sentence
-from admin.console.widgets import facts, heading, notice, page_head
+from admin.console.widgets import card, facts, notice, page_head
 from admin.formatting import ago, counted, duration, listed, timestamp
 from sluicemq.contracts.wall_clock import epoch_ms
 
@@ -28,8 +28,7 @@ async def router(view: View) -> None:
         await routers.refresh()
         with view.showing_errors():
             found = await view.calls.get("/router")
-            content.clear()
-            with content:
+            with content.clear():
                 _show_router(found)
 
     await refresh()
@@ -84,8 +83,7 @@ def _show_router(found: dict[str, Any]) -> None:
     if found["last_failure"]:
         notice(f"Last failure: {found['last_failure']}", "warn")
     with ui.element("div").classes("grid"):
-        with ui.element("section").classes("card"):
-            heading(2, "Query")
+        with card("Query"):
             facts(
                 [
                     ("State", Cell(state, tone=tone, note=_last_report(found))),
@@ -102,8 +100,7 @@ def _show_router(found: dict[str, Any]) -> None:
                     ("Missing Kafka topics", listed([str(topic) for topic in found["missing"]])),
                 ]
             )
-        with ui.element("section").classes("card"):
-            heading(2, "Route table")
+        with card("Route table"):
             ui.label("The router's offset in each partition of the subscription log.").classes("soft")
             facts(
                 [

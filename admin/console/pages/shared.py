@@ -9,7 +9,7 @@ from admin.console.fields import number_field, text_field
 from admin.console.listing import Action, Cell, Column, Listing, Row, paged
 from admin.console.shell import console_page
 from admin.console.view import View
-from admin.console.widgets import heading, page_head
+from admin.console.widgets import heading, page_head, primary_button
 from admin.formatting import counted
 from sluicemq.formats.topics import SHARE_PREFIX
 
@@ -24,7 +24,6 @@ async def shared_subscriptions(view: View) -> None:
         "Shared subscriptions",
         "Persistent applications need a Kafka topic for each shared filter. Devices do not.",
     )
-    listing: Listing
     heading(2, "Groups")
     groups = Listing(
         view,
@@ -91,9 +90,7 @@ async def shared_subscriptions(view: View) -> None:
     if view.may_change:
         with buttons:
             ui.button("Reconcile", on_click=reconcile).props("outline no-caps")
-            ui.button("New shared subscription", on_click=add).props(
-                "unelevated no-caps text-color=on-accent"
-            )
+            primary_button("New shared subscription", add)
     listing = Listing(
         view,
         "shared subscriptions",

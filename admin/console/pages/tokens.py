@@ -8,7 +8,7 @@ from admin.console.fields import number_field, text_field
 from admin.console.listing import Action, Cell, Column, Listing, Row, unpaged
 from admin.console.shell import console_page
 from admin.console.view import View
-from admin.console.widgets import page_head
+from admin.console.widgets import page_head, primary_button
 from admin.formatting import ago, timestamp
 from sluicemq.contracts.wall_clock import epoch_ms
 
@@ -22,8 +22,6 @@ async def tokens(view: View) -> None:
         "Tokens",
         "Send an API token as <code>Authorization: Bearer</code>. A token has its user's role, and is shown once.",
     )
-
-    listing: Listing
 
     def make() -> None:
         form: dict[str, ui.input | ui.number] = {}
@@ -51,7 +49,7 @@ async def tokens(view: View) -> None:
         )
 
     with buttons:
-        ui.button("New token", on_click=make).props("unelevated no-caps text-color=on-accent")
+        primary_button("New token", make)
     listing = Listing(
         view,
         "tokens",
@@ -88,5 +86,5 @@ def _show(name: str, token: str) -> None:
             ui.label("Copy it now: it is not shown again.")
             ui.label(token).classes("secret").props("tabindex=0")
             with ui.element("div").classes("buttons"):
-                ui.button("Done", on_click=dialog.close).props("unelevated no-caps text-color=on-accent")
+                primary_button("Done", dialog.close)
     dialog.open()

@@ -8,7 +8,7 @@ from admin.console.fields import choice_field, text_field, typed
 from admin.console.listing import Action, Cell, Column, Listing, Row, unpaged
 from admin.console.shell import console_page
 from admin.console.view import View
-from admin.console.widgets import page_head
+from admin.console.widgets import page_head, primary_button
 from admin.formatting import timestamp
 
 ROLES = {
@@ -22,8 +22,6 @@ ROLES = {
 async def users(view: View) -> None:
     """All users."""
     buttons = page_head("Users", "Console and API users. Role changes apply immediately.")
-
-    listing: Listing
 
     def change(row: Row) -> None:
         form: dict[str, ui.input | ui.select] = {}
@@ -70,7 +68,7 @@ async def users(view: View) -> None:
         )
 
     with buttons:
-        ui.button("New user", on_click=add).props("unelevated no-caps text-color=on-accent")
+        primary_button("New user", add)
     listing = Listing(
         view,
         "users",
