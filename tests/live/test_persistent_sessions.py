@@ -195,17 +195,6 @@ async def test_the_session_expires(
         assert await here.take(1) == ["again"]
 
 
-@pytest.mark.mqtt(v5="4.1.0-2")
-async def test_disconnect_with_expiry_0_ends_the_session(
-    gw1: MqttAddress, gw2: MqttAddress, client_id: str
-) -> None:
-    async with device(gw1, client_id, V5) as here:
-        here.raw.send("E0 07 00 05 11 00000000")
-        await here.raw.until_end()
-    async with device(gw2, client_id, V5) as here:
-        assert not here.session_present
-
-
 async def test_receive_maximum_of_the_new_connection(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:

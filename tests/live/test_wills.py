@@ -124,6 +124,7 @@ async def test_will_delay_timing(connect: Connecting, gw1: MqttAddress, gw2: Mqt
     assert await watcher.payloads(len(names)) == ["end"] * len(names)
 
 
+@pytest.mark.mqtt(v5="3.1.3-10")
 @pytest.mark.also_real
 async def test_a_delayed_will_carries_its_properties(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
@@ -155,20 +156,6 @@ async def test_a_delayed_will_carries_its_properties(
         assert message.properties == replace(said, message_expiry_interval=left)
         [plain] = await old.take()
         assert plain == Publish(topic, b"gone", 1, packet_id=plain.packet_id)
-
-
-@pytest.mark.mqtt(v5="3.1.3-10")
-async def test_a_will_carries_its_properties_and_flags(
-    connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
-) -> None:
-    watcher = await connect(gw2)
-    await watcher.subscribe(topic, qos=2, retain_as_published=True)
-    said = Properties(content_type="text/plain", user_properties=(("k", "1"), ("k", "2")))
-    dying = await connect(gw1, will=Will(topic, b"gone", 2, retain=True, properties=said))
-    dying.client.drop()
-    [message] = await watcher.take()
-    assert message == Publish(topic, b"gone", 2, retain=True, packet_id=message.packet_id, properties=said)
-    await watcher.publish(topic, b"", retain=True)
 
 
 async def closed_at(raw: Raw) -> float:

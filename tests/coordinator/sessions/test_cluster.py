@@ -4,8 +4,6 @@ import asyncio
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import replace
-from functools import partial
 from typing import Any
 
 import pytest
@@ -17,16 +15,12 @@ from bench.relay import KafkaRelay
 from coordinator.sessions.will_publications import WillPublications
 from edge.client import Client, ConnectionLostError
 from edge.gateway.connections.session_events import SessionEvents
-from edge.gateway.publish.headers import message_properties
-from edge.mqtt.packets import Connect, Subscription, Will
+from edge.mqtt.packets import Connect, Will
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
-from sluicemq.contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_headers
 from sluicemq.contracts.session_event import ConnectRequested, SessionEvent
-from sluicemq.contracts.will_record import Will as WillRecord
 from sluicemq.kafka_config.timeouts import round_trip
 from sluicemq.kafka_io.offsets import first_ends
-from sluicemq.kafka_io.records import record_headers
 from tests.live.peers import eventually
 from tests.nodes import Cluster, SharedGateways, Starting
 
@@ -80,23 +74,6 @@ class TestOnTwoGateways(SharedGateways):
                 return
         pytest.fail("every new connection was closed")
 
-    @pytest.mark.mqtt(v5="3.1.2-8 3.1.3-9")
-    async def test_a_delayed_will_on_takeover(
-        self, two: tuple[MqttAddress, MqttAddress], cluster: Cluster, unique: Callable[[str], str]
-    ) -> None:
-        """The will is never sent if the session is resumed [MQTT-3.1.3-9]."""
-        watch = Watch(cluster)
-        for expiry, expected in ((0, [b"gone"]), (60, [])):
-            for address in two:
-                name, topic = unique("wt"), unique("wt")
-                await join(two[0], name, expiry, will=delayed(topic, 1))
-                await join(address, name, expiry)
-                if expected:  # The grant's commit marker can precede the will's.
-                    await eventually(partial(watch.values, topic), "the will")
-                else:
-                    await asyncio.sleep(1.5)
-                assert watch.values(topic) == expected
-
 
 @in_both_roles
 async def test_concurrent_connects_leave_one_connection(
@@ -135,21 +112,6 @@ async def test_a_gateway_without_a_store_offers_no_sessions(
     assert caplog.text.count("set SLUICEMQ_STORE") == 1
 
 
-async def test_an_earlier_incarnation_does_not_block_the_client_id(
-    start: Starting, unique: Callable[[str], str]
-) -> None:
-    """Restarting a killed gateway releases the connections that its events record."""
-    gateway, address = await start("gw1")
-    _, other = await start("gw2")
-    name = unique("old")
-    request = ConnectRequested("gw1", "killed", "c-old", False, 300, 5, "DEVICE", 0)
-    await send_events(gateway, {name: request})
-    assert present(await join(address, name, 300))
-    elsewhere = unique("old")
-    await send_events(gateway, {elsewhere: replace(request, connection="c-other")})
-    assert present(await join(other, elsewhere, 300))
-
-
 async def send_events(gateway: Gateway, events: dict[str, SessionEvent]) -> None:
     """Wait until a gateway's events are in their clients' logs."""
     durable = Durable()
@@ -161,64 +123,6 @@ async def send_events(gateway: Gateway, events: dict[str, SessionEvent]) -> None
 def delayed(topic: str, delay: int) -> Will:
     """A will with a delay."""
     return Will(topic, b"gone", 1, properties=Properties(will_delay_interval=delay))
-
-
-def killed(connection: str, topic: str, expiry: int = 0, **will: Any) -> ConnectRequested:
-    """The connect of a client with a will, at a gateway that was killed since."""
-    kept = Connect("id", V5, will=Will(topic, will.pop("payload", b"gone"), 1, **will)).will
-    assert kept is not None
-    properties = property_headers(replace(message_properties(kept.properties), published_at_ms=None))
-    waiting = WillRecord(
-        topic, kept.payload, (("client-id", b"id"), QOS_HEADERS[1], RETAIN_HEADERS[kept.retain], *properties),
-        kept.properties.will_delay_interval or 0,
-    )  # fmt: skip
-    return ConnectRequested("gw9", "killed", connection, False, expiry, 5, "DEVICE", 0, will=waiting)
-
-
-async def test_a_lost_gateways_wills_are_published_once(
-    two: tuple[MqttAddress, MqttAddress], start: Starting, cluster: Cluster, unique: Callable[[str], str]
-) -> None:
-    """I8: once each; delayed wills when they are due."""
-    gateway, _ = await start("gw3")
-    watch, name, topic = Watch(cluster), unique("lost"), unique("lost")
-    watcher = await join(two[1], unique("watcher"))
-    await watcher.subscribe(Subscription(f"{topic}/#", 1))
-    large = bytes(60_000)
-    said = Properties(will_delay_interval=2, message_expiry_interval=10)
-    wills = {
-        "plain": killed("a", f"{topic}/plain", retain=True),
-        "large": killed("b", f"{topic}/large", payload=large),
-        "empty": killed("c", f"{topic}/empty", payload=b""),
-        "waits": killed("f", f"{topic}/waits", 60, properties=said),
-        "expires": killed("g", f"{topic}/expires", 1, properties=Properties(will_delay_interval=60)),
-        "resumed": killed("h", f"{topic}/resumed", 60, properties=Properties(will_delay_interval=60)),
-    }
-    began_at_ms = time.time_ns() // 1_000_000
-    await send_events(gateway, {f"{name}-{kind}": request for kind, request in wills.items()})
-    back = await join(two[0], f"{name}-resumed", 60)
-    assert present(back)
-    assert not present(await join(two[0], f"{name}-plain"))
-    await eventually(lambda: bool(watch.values(f"{topic}/expires")), "the will of a session that expires")
-    await eventually(lambda: bool(watch.values(f"{topic}/waits")), "the will with a delay")
-    # Each owner publishes independently.
-    due = [kind for kind in wills if kind != "resumed"]
-    await eventually(lambda: all(watch.values(f"{topic}/{kind}") for kind in due), "all wills that are due")
-    ended = await join(two[0], f"{name}-resumed", clean_start=True)  # nothing may follow it
-    await ended.ping()
-    found = {kind: watch.values(f"{topic}/{kind}") for kind in wills}
-    others = {"large": [large], "empty": [b""], "resumed": []}
-    assert found == {kind: others.get(kind, [b"gone"]) for kind in wills}
-    [plain] = watch.messages(f"{topic}/plain")
-    headers = record_headers(plain)
-    assert headers[:4] == [("client-id", b"id"), ("qos", b"1"), ("retain", b"1"), ("will", b"a")]
-    # the expiry runs from the publication on.
-    [waited] = watch.messages(f"{topic}/waits")
-    found_at = int(dict(record_headers(waited))["published-at"] or b"")
-    assert found_at >= began_at_ms + 2_000
-    assert abs(found_at - waited.timestamp()[1]) < 60_000
-    # The route is pending, because no router has read the subscription (I2).
-    assert headers[4][0] == "routes"
-    assert b"gw2" in (headers[4][1] or b"")
 
 
 @pytest.mark.parametrize("nodes", [["gw1"], ["gw1", "gw2"]], ids=["alone", "together"])

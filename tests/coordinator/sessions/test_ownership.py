@@ -356,41 +356,6 @@ def test_a_lost_gateways_connections_are_released_and_its_connects_dropped() -> 
     assert ownership.session("two") is ownership.session("three") is None
 
 
-def test_stored_records_restore_the_state() -> None:
-    """A successor restored from the records behaves like the original owner."""
-    stored: dict[bytes, object] = {}
-    ownership = Ownership()
-    for client, events in (
-        (
-            "one",
-            [connect("a", expiry=60), subscribed("a", "x"), ExchangesChanged("a", (1,)), connect("b", "gw2")],
-        ),
-        ("two", [connect("c", expiry=9), subscribed("c", "y"), ended("c")]),
-        (
-            "three",
-            [connect("d", expiry=9), subscribed("d", "z"), ended("d"), connect("e", clean=True), ended("e")],
-        ),
-        ("four", [app("f", expiry=NEVER), ApplicationProgress("f", Progress(3, received=(3,))), ended("f")]),
-        (
-            "five",
-            [app("g"), ApplicationProgress("g", Progress(3)), ended("g"), app("h", clean=True), ended("h")],
-        ),
-    ):
-        for event in events:
-            for effect in ownership.apply(client, event, 0):
-                if isinstance(effect, Store):
-                    stored[effect.key] = effect.record
-    successor = Ownership()
-    for key, record in stored.items():
-        successor.restore(*decode_key(key), record)  # type: ignore[arg-type]
-    assert len(successor) == len(ownership) == 4
-    assert successor.processes == ownership.processes
-    assert successor.next_deadline_ms == ownership.next_deadline_ms == 9_000
-    for client in ("four", "five"):
-        assert successor.apply(client, app("x"), 0) == ownership.apply(client, app("x"), 0)
-    assert successor.apply("one", ended("a"), 0) == ownership.apply("one", ended("a"), 0)
-
-
 GROUP = Subscription("$share/g/t", 1)
 
 

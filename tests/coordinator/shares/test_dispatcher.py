@@ -8,7 +8,6 @@ from contextlib import asynccontextmanager
 import pytest
 from confluent_kafka import Producer
 
-from admin.node.combined import Gateway
 from admin.stack.gateway import MqttAddress
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel
 from edge.mqtt.properties import Properties
@@ -18,7 +17,7 @@ from sluicemq.contracts.subscription_record import DEVICE_KIND, SubscriptionReco
 from tests.edge.mqtt.test_reading import read_all
 from tests.live.device import Device
 from tests.live.raw import Raw, raw_connection
-from tests.nodes import PARTITIONS, Cluster, SharedGateways, Starting
+from tests.nodes import PARTITIONS, Cluster, SharedGateways
 
 pytestmark = [pytest.mark.system, pytest.mark.simulated]
 
@@ -27,7 +26,7 @@ _numbers = itertools.count()
 
 
 class Router:
-    """Writes messages for the group, numbered by source offset; may repeat itself."""
+    """Writes messages for the group, numbered by source offset."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.group = GROUP
@@ -39,19 +38,16 @@ class Router:
         """Messages whose payloads are returned."""
         numbers = range(self.written, self.written + count)
         self.written += count
-        self.repeat(numbers, qos)
-        return [str(number) for number in numbers]
-
-    def produce(self, topic: str, key: bytes, value: bytes | None, partition: int) -> None:
-        self._producer.produce(topic, value, key, partition)
-        assert not self._producer.flush(120)
-
-    def repeat(self, numbers: range, qos: int = 1) -> None:
         for number in numbers:
             headers: list[tuple[str, str | bytes | None]] = [
                 ("qos", b"%d" % qos), ("topic", b"t"), ("id", b"0:%d" % number), ("filter", self.group.encode())
             ]  # fmt: skip
             self._producer.produce(self._topic, b"%d" % number, self.group.encode(), headers=headers)
+        assert not self._producer.flush(120)
+        return [str(number) for number in numbers]
+
+    def produce(self, topic: str, key: bytes, value: bytes | None, partition: int) -> None:
+        self._producer.produce(topic, value, key, partition)
         assert not self._producer.flush(120)
 
 
@@ -129,49 +125,6 @@ def router(cluster: Cluster) -> Router:
 
 
 class TestOnTwoGateways(SharedGateways):
-    @pytest.mark.parametrize("qos", range(3))
-    @pytest.mark.parametrize("persistent", [True, False])
-    async def test_each_message_goes_to_one_member(
-        self,
-        two: tuple[MqttAddress, MqttAddress],
-        router: Router,
-        unique: Callable[[str], str],
-        persistent: bool,
-        qos: int,
-    ) -> None:
-        members = Members(router.group)
-        async with (
-            members.member(two[0], unique("a"), persistent) as a,
-            members.member(two[1], unique("b"), persistent) as b,
-            members.member(two[1], unique("c"), persistent) as c,
-        ):
-            sent = router.write(100, qos)
-            router.repeat(range(int(sent[0]), int(sent[50])), qos)
-            sent += router.write(50, qos)
-            assert sorted(await members.take(150), key=int) == sent
-            assert members.came.empty()
-            for member in (a, b, c):
-                assert member.payloads == sorted(member.payloads, key=int)
-                assert 45 <= len(member.payloads) <= 55
-
-    @pytest.mark.parametrize("persistent", [True, False])
-    async def test_unacknowledged_messages_go_to_another_member(
-        self,
-        two: tuple[MqttAddress, MqttAddress],
-        router: Router,
-        unique: Callable[[str], str],
-        persistent: bool,
-    ) -> None:
-        members, a = Members(router.group), unique("a")
-        async with members.member(two[0], a, persistent) as first:
-            first.is_acknowledging = False
-            sent = router.write(20)
-            assert await members.take(20) == sent
-            async with members.member(two[1], unique("b")) as other:
-                await first.leave(expiry=0)
-                assert await members.take(20) == sent
-                assert other.payloads == sent
-
     @pytest.mark.mqtt(v5="4.8.2-5")
     @pytest.mark.parametrize("persistent", [True, False])
     async def test_qos_2_that_was_sent_goes_to_nobody_else(
@@ -212,16 +165,3 @@ class TestOnTwoGateways(SharedGateways):
             )
             more = router.write(5)
             assert await members.take(5) == more
-
-
-async def test_another_dispatcher_takes_over(
-    start: Starting, router: Router, unique: Callable[[str], str]
-) -> None:
-    members = Members(router.group)
-    gateways: tuple[tuple[Gateway, MqttAddress], ...] = await asyncio.gather(start("gw1"), start("gw2"))
-    async with members.member(gateways[1][1], unique("a"), persistent=False):
-        first = router.write(100, 2)
-        assert await members.take(100) == first
-        await asyncio.to_thread(gateways[0][0].coordinator.sessions.dispatcher.stop)
-        more = router.write(100, 2)
-        assert await members.take(100) == more

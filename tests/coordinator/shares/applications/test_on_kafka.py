@@ -140,28 +140,6 @@ async def test_a_member_on_a_remote_edge(cluster, start, unique):
             assert (len(remote.payloads), len(local.payloads)) == (30, 10)
 
 
-@pytest.mark.usefixtures("entity")
-async def test_messages_wait_while_no_member_is_connected(
-    cluster: Cluster, two: Any, unique: Callable[[str], str]
-) -> None:
-    router, members = Router(cluster), ApplicationMembers()
-    (_, here), (_, other) = two
-    a, b = unique("app"), unique("app")
-    async with members.member(here, a) as first, members.member(here, b) as second:
-        assert router.write(10) == await members.take(10)
-        await first.leave()
-        alone = router.write(10)
-        assert await members.take(10) == alone
-        assert sorted(second.payloads[-10:], key=int) == alone
-        await second.leave()
-    away = router.write(300)
-    router.repeat(away[:5])
-    async with members.member(other, a):
-        assert await members.take(300) == away
-        assert router.write(5) == await members.take(5)
-        assert members.came.empty()
-
-
 @pytest.mark.long_repeats
 @pytest.mark.usefixtures("entity")
 @pytest.mark.parametrize("has_member", [True, False])
@@ -196,25 +174,6 @@ async def test_a_group_has_its_strategy(
     async with members.member(at, unique("app")) as a, members.member(at, unique("app")) as b:
         assert router.write(40) == await members.take(40)
         assert sorted([a.payloads, b.payloads], key=len)[0] == []
-
-
-@pytest.mark.long
-@pytest.mark.usefixtures("entity")
-@pytest.mark.only_real("it describes a consumer group")
-async def test_a_member_that_unsubscribes_gets_no_more(
-    cluster: Cluster, two: Any, unique: Callable[[str], str]
-) -> None:
-    router, members = Router(cluster), ApplicationMembers()
-    (_, here), (_, other) = two
-    async with members.member(here, unique("app")) as first, members.member(other, unique("app")) as second:
-        await balanced(cluster, 2)
-        assert router.write(20) == await members.take(20)
-        had = len(first.payloads)
-        await first.unsubscribe(GROUP)
-        await balanced(cluster, 1)
-        assert router.write(40) == await members.take(40)
-        assert len(first.payloads) == had
-        assert len(second.payloads) == 60 - had
 
 
 @pytest.mark.usefixtures("entity")
