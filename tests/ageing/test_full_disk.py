@@ -11,7 +11,7 @@ import pytest
 from admin.stack.gateway import MqttAddress
 from bench.up import running_up
 from edge.mqtt.reason_codes import ReasonCode
-from tests.live.device import device
+from tests.live.device import device, subscribe_and_leave
 from tests.live.peers import eventually, peer
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
@@ -47,9 +47,7 @@ async def test_it_keeps_a_reserve_and_starts_on_a_full_disk(disk):
     with start("--topic-config", f"msg.all:segment.bytes={8 * MIB}") as up:
         gateway = MqttAddress(**up.ready["mqtt"][0])
         for name in ("early", "late"):
-            async with device(gateway, name) as reader:
-                await reader.subscribe("a")
-                await reader.leave()
+            await subscribe_and_leave(gateway, name, "a")
         async with peer(gateway) as publisher:
             await publisher.publish("a", "queued")
             while not (reason := await publisher.publish("large", os.urandom(MIB // 2))):

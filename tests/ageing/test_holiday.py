@@ -24,7 +24,7 @@ from sluicemq.kafka_io.ranges import RangeReader
 from sluicemq.kafka_io.settings_log import SettingsLog
 from sluicemq.kafka_io.topics import create_topics, delete_records, list_topics, topic_setting
 from sluicemq.kafka_io.transactions import fencing_producer
-from tests.live.device import device, numbered, publish_all
+from tests.live.device import device, numbered, publish_all, subscribe_and_leave
 from tests.live.peers import eventually, peer
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(900)]
@@ -109,9 +109,7 @@ async def test_nothing_is_repeated_or_left_unstored(options, tmp_path):
     with embedded_stack(options) as stack:
         [gateway] = stack.mqtt
         for client_id, filter in READERS.items():
-            async with device(gateway, client_id) as reader:
-                await reader.subscribe(filter)
-                await reader.leave()
+            await subscribe_and_leave(gateway, client_id, filter)
         produce(new_producer(kafka), TOPICS.inbox, "a/setpoint", "old", retain="1")
         await receive(gateway, ["old"])
         stack.wait_ready("sink", SECONDS)

@@ -14,8 +14,8 @@ from sluicemq.kafka_config.connection import resolve
 from sluicemq.kafka_config.errors import ClockConflictError
 from sluicemq.kafka_io.broker_clocks import BrokerClocks, Reading
 from tests.coordinator.sessions.test_cluster import join, present
-from tests.edge.gateway.link.test_wrong_clock import records_of
 from tests.live.peers import Peer, eventually
+from tests.topic_records import committed_records
 
 pytestmark = pytest.mark.system
 
@@ -67,7 +67,9 @@ async def test_sessions_and_messages_keep_their_time(cluster, start, shift, firs
         """The kinds of data of each name that have a tombstone."""
         found = set()
         for topic in (topics.sessions, topics.retained, topics.delayed):
-            keys = b" ".join(record.key() for record in records_of(cluster, topic) if record.value() is None)
+            keys = b" ".join(
+                record.key() for record in committed_records(cluster.kafka, topic) if record.value() is None
+            )
             found |= {(topic, name) for name in (b"short", b"long") if name in keys}
         return found
 
@@ -78,7 +80,7 @@ async def test_sessions_and_messages_keep_their_time(cluster, start, shift, firs
     assert not [topic for topic, name in found if name == b"long"]
     assert present(await join(address, "long", 0))
     for topic in (topics.publishes, topics.sessions, topics.session_requests):
-        for record in await asyncio.to_thread(records_of, cluster, topic):
+        for record in await asyncio.to_thread(committed_records, cluster.kafka, topic):
             assert since_ms < record.timestamp()[1] < since_ms + 300_000
     check = gateway.coordinator.indicators.components["clock"]
     await eventually(lambda: bool(check()) == bool(then_ms), "the check follows the machine's clock")

@@ -104,6 +104,15 @@ async def device(
         yield Device(raw)
 
 
+async def subscribe_and_leave(
+    address: MqttAddress, client_id: str, filter: str, qos: int = 2, version: int = V3_1_1, **properties: Any
+) -> None:
+    """Leave an offline session with one subscription."""
+    async with device(address, client_id, version, **properties) as here:
+        await here.subscribe(filter, qos)
+        await here.leave()
+
+
 async def publish_all(publisher: Any, topic: str, payloads: list[str], qos: int = 1) -> None:
     """Publish one after the other, each acknowledged."""
     for payload in payloads:

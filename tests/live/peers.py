@@ -82,6 +82,13 @@ class Peer:
         taken, self.inbox = self.inbox[:count], self.inbox[count:]
         return taken
 
+    async def take_before(self, fence: str) -> list[Publish]:
+        """The messages that arrive before one on the topic `fence`."""
+        came: list[Publish] = []
+        while not came or came[-1].topic != fence:
+            came += await self.take()
+        return came[:-1]
+
     async def wait_for(self, count: int) -> None:
         """Wait until the inbox holds at least `count` messages."""
         while len(self.inbox) < count:

@@ -3,7 +3,6 @@
 from collections.abc import Callable
 
 import pytest
-from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from admin.stack.embedded import Stack
@@ -11,12 +10,13 @@ from admin.stack.gateway import MqttAddress
 from edge.mqtt.packets import PubComp, Publish, PubRec, PubRel
 from sluicemq.contracts.application_shares import consumer_group, share_target
 from sluicemq.contracts.kafka_topics import KafkaTopics
-from sluicemq.kafka_io.topics import create_topics
+from sluicemq.kafka_io.topics import create_topics, list_topics
 from tests.live.conftest import Connecting
-from tests.live.device import V3_1_1, V5, device, numbered, publish_all
+from tests.live.device import V3_1_1, V5, device, numbered, publish_all, subscribe_and_leave
 from tests.live.peers import Peer, eventually
 from tests.live.test_shared import PERSISTENT, taken, together
 from tests.new_topics import await_leaders
+from tests.topic_records import committed_records
 
 pytestmark = pytest.mark.integration
 
@@ -81,9 +81,7 @@ async def test_a_clean_start_discards_the_session(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
     publisher = await connect(gw1)
-    async with device(gw1, client_id) as here:
-        await here.subscribe(topic, 1)
-        await here.leave()
+    await subscribe_and_leave(gw1, client_id, topic, 1)
     await publish_all(publisher, topic, numbered("lost", 3))
     async with device(gw2, client_id, clean_start=True) as here:
         assert not here.session_present
@@ -102,12 +100,7 @@ async def test_a_clean_session_gets_no_kafka_topic(
     await here.subscribe(topic)
     await publisher.publish(topic, "direct", 2)
     assert await here.payloads(1) == ["direct"]
-    name = KafkaTopics().application(client_id)
-    consumer = Consumer({"bootstrap.servers": stack.kafka, "group.id": "unused"})
-    try:
-        assert name not in consumer.list_topics(timeout=10).topics
-    finally:
-        consumer.close()
+    assert KafkaTopics().application(client_id) not in list_topics(stack.kafka)
 
 
 async def test_messages_are_stored_in_the_application_topic(
@@ -118,14 +111,8 @@ async def test_messages_are_stored_in_the_application_topic(
         await here.subscribe(topic, 1)
         await publisher.publish(topic, "mine", 1)
         assert await here.take(1) == ["mine"]
-    consumer = Consumer({"bootstrap.servers": stack.kafka, "group.id": "unused"})
-    try:
-        consumer.assign([TopicPartition(KafkaTopics().application(client_id), 0, 0)])
-        while (message := consumer.poll(30)) is not None and message.value() != b"mine":
-            pass
-        assert message is not None
-    finally:
-        consumer.close()
+    records = committed_records(stack.kafka, KafkaTopics().application(client_id))
+    assert b"mine" in [record.value() for record in records]
 
 
 @pytest.mark.also_real

@@ -12,7 +12,7 @@ from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.protocol import PacketType, ProtocolVersion
 from edge.mqtt.reading import READERS
 from tests.live.conftest import Connecting
-from tests.live.device import V5, Device, device
+from tests.live.device import V5, Device, device, subscribe_and_leave
 from tests.live.raw import raw_connection
 
 pytestmark = pytest.mark.integration
@@ -166,9 +166,7 @@ async def test_a_queued_message_has_its_full_topic_instead_of_an_alias(
     gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
     """A queued message has the full topic, and no alias unless the client allows it."""
-    async with device(gw2, client_id, V5) as there:
-        await there.subscribe(topic, 1)
-        await there.leave()
+    await subscribe_and_leave(gw2, client_id, topic, 1, version=V5)
     async with raw_connection(gw1, 5) as raw:
         for number, name in enumerate((topic, ""), 1):
             raw.send(Publish(name, b"%d" % number, 1, packet_id=number, properties=ONE))

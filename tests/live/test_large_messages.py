@@ -6,7 +6,7 @@ from admin.stack.gateway import MqttAddress
 from edge.mqtt.packets import Publish
 from edge.mqtt.protocol import ProtocolVersion
 from tests.live.conftest import Connecting
-from tests.live.device import device
+from tests.live.device import device, subscribe_and_leave
 from tests.live.peers import V3_1_1, V5, within
 from tests.live.raw import raw_connection
 
@@ -66,8 +66,6 @@ async def test_deep_topics(connect: Connecting, gw1: MqttAddress, gw2: MqttAddre
     topics: list[str] = []
     while not {"/" * 60_000, "/" * 1_999} <= set(topics):  # others publish meanwhile
         topics += [message.topic for message in await everything.take()]
-    for peer in (everything, deep):
-        peer.client.drop()
 
 
 async def test_a_mebibyte_at_each_qos(
@@ -84,8 +82,6 @@ async def test_a_mebibyte_at_each_qos(
     await publisher.publish(topic, "small")
     for peer in (subscriber, same):
         assert [len(message.payload) for message in await peer.take(4)] == [len(payload)] * 3 + [5]
-    for peer in (publisher, same):
-        peer.client.drop()
 
 
 @pytest.mark.parametrize("name", ["x" * 65_535, "\u20ac" * 21_845, "/" * 65_535], ids=lambda name: name[0])
@@ -101,19 +97,14 @@ async def test_maximum_length_topics_are_delivered(
     await publisher.publish(name, "x")
     await within(other.client.ping(), 5.0)
     assert [message.topic for message in await exact.take()] == [name]
-    while (await everything.take())[0].topic != name:  # others publish meanwhile
-        pass
-    for peer in (publisher, exact, everything):
-        peer.client.drop()
+    await everything.take_before(name)  # others publish meanwhile
 
 
 @pytest.mark.parametrize("kind", ["device", "app"])
 @pytest.mark.also_real
 async def test_a_mebibyte_is_delayed_retained_and_queued(connect, gw1, gw2, topic, client_id, kind):
     payload = "x" * (LIMIT - 200)
-    async with device(gw2, kind + client_id) as offline:
-        await offline.subscribe(topic, 1)
-        await offline.leave()
+    await subscribe_and_leave(gw2, kind + client_id, topic, 1)
     member, publisher = await connect(gw2), await connect(gw1)
     await member.subscribe(f"$share/g/{topic}", qos=1)
     await publisher.publish(f"$delayed/0/{topic}", payload, retain=True)

@@ -3,18 +3,16 @@
 import re
 
 import pytest
-from confluent_kafka import Consumer, TopicPartition
 
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
 from edge.mqtt.packets import Connect, Disconnect, PubAck, PubComp, Publish, PubRec, PubRel, Unsubscribe
 from edge.mqtt.properties import Properties
-from sluicemq.contracts.kafka_topics import KafkaTopics
-from sluicemq.contracts.partitioner import partition_of
 from tests.live.conftest import Connecting
-from tests.live.device import V3_1_1, V5, device, numbered, publish_all
+from tests.live.device import V3_1_1, V5, device, numbered, publish_all, subscribe_and_leave
 from tests.live.peers import eventually
 from tests.live.raw import raw_connection
+from tests.topic_records import values_of
 
 pytestmark = pytest.mark.integration
 
@@ -164,9 +162,7 @@ async def test_oversized_and_expired_messages_do_not_block_the_queue(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
     publisher = await connect(gw1)
-    async with device(gw1, client_id, V5) as here:
-        await here.subscribe(topic)
-        await here.leave()
+    await subscribe_and_leave(gw1, client_id, topic, version=V5)
     await publisher.publish(topic, "x" * 1024)
     await publisher.publish(topic, "late", properties=Properties(message_expiry_interval=0))
     await publisher.publish(topic, "small")
@@ -180,13 +176,12 @@ async def test_the_session_expires(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
     publisher = await connect(gw1)
-    async with device(gw1, client_id, V5, session_expiry_interval=60) as here:
-        await here.subscribe(topic, 1)
-        await here.leave()
+    await subscribe_and_leave(gw1, client_id, topic, 1, version=V5, session_expiry_interval=60)
     async with device(gw2, client_id, V5, session_expiry_interval=1) as here:
         assert here.session_present
         await here.leave()
-    await eventually(lambda: session_value(stack.kafka, client_id) is None, "the session is gone")
+    session = stack.kafka, stack.topics.sessions, client_id.encode()
+    await eventually(lambda: values_of(*session)[-1:] == [None], "the session is gone")
     await publisher.publish(topic, "for nobody")
     async with device(gw1, client_id, V5) as here:
         assert not here.session_present
@@ -213,22 +208,6 @@ async def test_receive_maximum_of_the_new_connection(
         here.raw.send(PubAck(again.packet_id))
         third = await here.next()
         assert (third.payload, third.dup) == (b"m 2", False)
-
-
-def session_value(kafka: str, client_id: str) -> bytes | None:
-    """The value of a session's last record; None when it is gone."""
-    topic = KafkaTopics().sessions
-    consumer = Consumer({"bootstrap.servers": kafka, "group.id": "test", "enable.partition.eof": True})
-    partitions = len(consumer.list_topics(topic).topics[topic].partitions)
-    consumer.assign([TopicPartition(topic, partition_of(client_id.encode(), partitions), 0)])
-    found: bytes | None = b"there is no record"
-    while (message := consumer.poll(30.0)) is not None:
-        if message.error() is not None:
-            break
-        if message.key() == client_id.encode():
-            found = message.value()
-    consumer.close()
-    return found
 
 
 @pytest.mark.parametrize("kind", ["device", "app"])

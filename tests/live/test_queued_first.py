@@ -3,7 +3,7 @@
 import pytest
 
 from edge.mqtt.packets import PubAck, Publish, SubAck, Subscribe, Subscription
-from tests.live.device import V5, device
+from tests.live.device import V5, device, subscribe_and_leave
 from tests.live.test_initial_messages import COUNT, publish_many, request, topics_before
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300, func_only=True)]
@@ -14,9 +14,7 @@ async def test_queued_messages_and_retained_copies_precede_later_answers(connect
     client_ids = [unique("device"), unique("app")]
     publisher, watcher = await connect(gw1), await connect(gw2)
     for client_id in client_ids:
-        async with device(gw2, client_id) as client:
-            await client.subscribe(f"{topic}/#", 1)
-            await client.leave()
+        await subscribe_and_leave(gw2, client_id, f"{topic}/#", 1)
     await watcher.subscribe(f"{topic}/#", qos=1)
     topics = sorted(f"{topic}/{number}" for number in range(COUNT))
     await publish_many(publisher, topics, retain=True)

@@ -45,11 +45,9 @@ async def before_fence(peer: Peer, publisher: Peer, topic: str) -> list[Publish]
     fence = sibling(topic, f"{topic}-fence")
     await peer.subscribe(fence, qos=1)
     await publisher.publish(fence, "fence")
-    came: list[Publish] = []
-    while not came or came[-1].topic != fence:
-        came += await peer.take()
+    came = await peer.take_before(fence)
     await peer.unsubscribe(fence)
-    return came[:-1]
+    return came
 
 
 async def until(peer: Peer, publisher: Peer, topic: str) -> list[tuple[str, bool]]:

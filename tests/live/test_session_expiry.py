@@ -8,7 +8,7 @@ from admin.stack.gateway import MqttAddress
 from edge.mqtt.packets import ConnAck
 from tests.edge.mqtt.test_reading import read_all
 from tests.live.conftest import Connecting
-from tests.live.device import V5, Device, device
+from tests.live.device import V5, Device, device, subscribe_and_leave
 from tests.live.raw import let_time_pass
 
 pytestmark = pytest.mark.integration
@@ -96,9 +96,7 @@ async def test_resuming_with_expiry_0_delivers_queued_messages(
 ) -> None:
     """A client that resumes with expiry 0 gets queued and live messages, and its session ends on disconnect."""
     publisher, client_id = await connect(gw1), unique(name)
-    async with device(gw1, client_id, V5) as here:
-        await here.subscribe(topic, 2)
-        await here.leave()
+    await subscribe_and_leave(gw1, client_id, topic, 2, version=V5)
     for qos in (1, 2):
         await publisher.publish(topic, f"kept {qos}", qos)
     async with device(gw2, client_id, V5, session_expiry_interval=None) as here:

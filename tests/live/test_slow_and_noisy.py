@@ -11,7 +11,7 @@ from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
 from edge.mqtt.packets import Subscribe, Subscription, Unsubscribe
 from tests.live.conftest import Connecting
-from tests.live.device import device
+from tests.live.device import device, subscribe_and_leave
 from tests.live.peers import Peer, within
 from tests.live.raw import Raw, raw_connection
 
@@ -80,13 +80,11 @@ async def test_qos_0_is_not_queued_for_offline_sessions(
     publisher, watcher = await connect(gw1), await connect(gw2)
     await watcher.subscribe(topic, qos=1)
 
-    async def subscribe_and_leave(number: int) -> None:
-        async with device(gw2, f"{topic}-away-{number}") as here:
-            await here.subscribe(topic, number % 2)
-            await here.leave()
+    async def go_offline(number: int) -> None:
+        await subscribe_and_leave(gw2, f"{topic}-away-{number}", topic, number % 2)
 
     for begin in range(0, AWAY, 20):
-        await within(asyncio.gather(*map(subscribe_and_leave, range(begin, begin + 20))))
+        await within(asyncio.gather(*map(go_offline, range(begin, begin + 20))))
     before = stack_rss(gw1.node) + stack_rss(gw2.node)
     for _ in range(AWAY_MESSAGES // WINDOW):
         for _ in range(WINDOW):

@@ -3,7 +3,6 @@
 import pytest
 
 from admin.stack.gateway import MqttAddress
-from edge.mqtt.packets import Publish
 from edge.mqtt.protocol import ProtocolVersion
 from tests.live.conftest import Connecting
 from tests.live.peers import V3_1_1, V5, sibling
@@ -34,9 +33,7 @@ async def test_leading_wildcards_and_dollar_topics(
     await publisher.publish(fence, "fence")
     assert await dollar.payloads() == ["dollar"]
     for peer, expected in [(wildcard, 0) for wildcard in wildcards] + [(both, 1)]:
-        came: list[Publish] = []
-        while not came or came[-1].topic != fence:  # others publish meanwhile, and # gets it all
-            came += await peer.take()
+        came = await peer.take_before(fence)  # others publish meanwhile, and # gets it all
         assert sum(message.topic == name for message in came) == expected
 
 

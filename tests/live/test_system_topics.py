@@ -10,24 +10,16 @@ from confluent_kafka import Consumer, TopicPartition
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
 from edge.client import ConnectionLostError
-from edge.mqtt.packets import Publish, Will
+from edge.mqtt.packets import Will
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from sluicemq.contracts import historical_record
 from sluicemq.contracts.historical_record import HistoricalRecord
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from tests.live.conftest import Connecting
-from tests.live.peers import V3_1_1, V5, Peer, sibling
+from tests.live.peers import V3_1_1, V5, sibling
 
 pytestmark = pytest.mark.integration
-
-
-async def came_until(peer: Peer, fence: str) -> list[Publish]:
-    """All that came before a fence."""
-    came: list[Publish] = []
-    while not came or came[-1].topic != fence:
-        came += await peer.take()
-    return came[:-1]
 
 
 async def test_leading_wildcards_never_match_what_the_broker_publishes(
@@ -46,12 +38,12 @@ async def test_leading_wildcards_never_match_what_the_broker_publishes(
     await single.subscribe("$SYS/brokers/+/clients/+/connected", fence, qos=1)
     await connect(gw1, client_id=name)
     publisher = await connect(gw1)
-    await came_until(single, told)  # A gateway publishes client events in batches, after a short delay.
+    await single.take_before(told)  # A gateway publishes client events in batches, after a short delay.
     await publisher.publish(fence, "fence")
     for peer in wildcards:
-        assert not any(message.topic.startswith("$") for message in await came_until(peer, fence))
-    assert sum(message.topic == told for message in await came_until(both, fence)) == 1
-    assert not any(message.topic == told for message in await came_until(single, fence))
+        assert not any(message.topic.startswith("$") for message in await peer.take_before(fence))
+    assert sum(message.topic == told for message in await both.take_before(fence)) == 1
+    assert not any(message.topic == told for message in await single.take_before(fence))
 
 
 @pytest.mark.also_real

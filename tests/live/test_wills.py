@@ -17,6 +17,14 @@ from tests.live.raw import Raw, raw_connection
 pytestmark = pytest.mark.integration
 
 FIN = ""
+SAID = Properties(
+    payload_format_indicator=1,
+    message_expiry_interval=600,
+    content_type="text/plain",
+    response_topic="r",
+    correlation_data=b"\0\xff\x10",
+    user_properties=(("k", "1"), ("k", "2"), ("a", "")),
+)
 
 
 @asynccontextmanager
@@ -130,20 +138,12 @@ async def test_a_delayed_will_carries_its_properties(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     """One will is delayed at its gateway; the other's session is ended by an owner on another gateway."""
-    said = Properties(
-        payload_format_indicator=1,
-        message_expiry_interval=600,
-        content_type="text/plain",
-        response_topic="r",
-        correlation_data=b"\0\xff\x10",
-        user_properties=(("k", "1"), ("k", "2"), ("a", "")),
-    )
     watcher, old = await connect(gw2), await connect(gw2, V3_1_1)
     await watcher.subscribe(topic, qos=2)
     await old.subscribe(topic, qos=2)
     persistent = Properties(session_expiry_interval=60)
     for name, delay, back in (("waits", 1, False), ("ends", 60, True)):
-        will = Will(topic, b"gone", 1, properties=replace(said, will_delay_interval=delay))
+        will = Will(topic, b"gone", 1, properties=replace(SAID, will_delay_interval=delay))
         dying = await connect(gw1, client_id=f"{topic}-{name}", properties=persistent, will=will)
         dying.client.drop()
         if back:
@@ -153,7 +153,7 @@ async def test_a_delayed_will_carries_its_properties(
         left = message.properties.message_expiry_interval
         assert left is not None
         assert 590 < left <= 600
-        assert message.properties == replace(said, message_expiry_interval=left)
+        assert message.properties == replace(SAID, message_expiry_interval=left)
         [plain] = await old.take()
         assert plain == Publish(topic, b"gone", 1, packet_id=plain.packet_id)
 

@@ -12,7 +12,7 @@ from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.stores import open_store
 from sluicemq.stores.historical import StatisticsStore
 from sluicemq.stores.messages import MessageRange, MessageStore
-from tests.live.device import device
+from tests.live.device import subscribe_and_leave
 from tests.live.peers import Peer, eventually
 from tests.packaging.installation import Installation
 
@@ -28,9 +28,7 @@ def installed(tmp_path_factory):
 
 
 async def publish_to_an_offline_client(gateway, payload):
-    async with device(gateway, "sleeper") as subscriber:
-        await subscriber.subscribe("plant/#")
-        await subscriber.leave()
+    await subscribe_and_leave(gateway, "sleeper", "plant/#")
     publisher = await Peer.connect(gateway)
     await publisher.publish("plant/1", payload)
     publisher.client.drop()

@@ -9,18 +9,16 @@ import pytest
 from admin.node.combined import Gateway
 from admin.stack.gateway import MqttAddress
 from coordinator.publishing.lost_offsets import check_offsets
-from coordinator.publishing.prober import Prober
-from coordinator.publishing.router_view import RouterView
 from coordinator.subscriptions.pending_routes import PendingRoutes
 from edge.gateway.settings.config import GatewayConfig
 from sluicemq.contracts import state_record
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.kafka_config.errors import OffsetsRewoundError
-from sluicemq.kafka_config.timeouts import RoundTrip
 from sluicemq.kafka_io import KafkaError
 from sluicemq.kafka_io.appender import Appender
 from sluicemq.kafka_io.clients import new_admin
 from sluicemq.kafka_io.topics import create_topics
+from tests.coordinator.publishing.test_prober import new_prober
 from tests.live.peers import Peer, eventually
 from tests.sluicemq.kafka_io.mock_cluster import MockCluster
 
@@ -86,9 +84,7 @@ def test_skipping_moves_the_end_past_every_used_offset(brokers, monkeypatch):
 async def test_a_running_gateway_notices_a_reused_offset():
     reports = []
     appender = SimpleNamespace(append=lambda *record: reports.append(record[4]), pending=0)
-    probing = Prober(
-        "all", 1, "gw1", appender, PendingRoutes(), RouterView(1, 1), 60, lambda: None, RoundTrip(10)
-    )
+    probing = new_prober(appender, PendingRoutes(), interval=60)
 
     def probe(offset):
         probing.start()
@@ -106,17 +102,7 @@ async def test_a_clock_that_kafka_rejects_is_fatal(brokers):
     fatal = asyncio.get_running_loop().create_future()
     appender = Appender(brokers.bootstrap, fatal.set_result)
     brokers.fail_next_produce(KafkaError.INVALID_TIMESTAMP)
-    Prober(
-        TOPICS.publishes,
-        1,
-        "gw1",
-        appender,
-        PendingRoutes(),
-        RouterView(1, 1),
-        60,
-        lambda: None,
-        RoundTrip(10),
-    ).start()
+    new_prober(appender, PendingRoutes(), topic=TOPICS.publishes, interval=60).start()
     assert "NTP" in str(await asyncio.wait_for(fatal, 20))
 
 

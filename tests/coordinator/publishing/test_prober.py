@@ -12,6 +12,11 @@ from sluicemq.contracts.route_table import DEVICE
 from sluicemq.kafka_config.timeouts import RoundTrip
 
 
+def new_prober(appender, routes, partitions=1, tables=1, topic="all", interval=1):
+    view = RouterView(partitions, tables)
+    return Prober(topic, partitions, "gw1", appender, routes, view, interval, Mock(), RoundTrip(10))
+
+
 def fits(routes):
     try:
         routes.header("fleet", 1)
@@ -24,17 +29,7 @@ def fits(routes):
 def test_an_outage_is_logged_once_a_minute_with_its_duration(unsent_records, monkeypatch, caplog):
     loop = Mock()
     monkeypatch.setattr("asyncio.get_running_loop", lambda: loop)
-    prober = Prober(
-        "all",
-        1,
-        "gw1",
-        Mock(pending=unsent_records),
-        PendingRoutes(),
-        RouterView(1, 1),
-        1,
-        Mock(),
-        RoundTrip(10),
-    )
+    prober = new_prober(Mock(pending=unsent_records), PendingRoutes())
     tick = prober.start
     for second in range(200):
         loop.time.return_value = second
@@ -57,7 +52,7 @@ def test_only_a_silent_router_is_fenced_for_a_publish_that_waits(cause, monkeypa
     monkeypatch.setattr("asyncio.get_running_loop", lambda: loop)
     for offset in range(50_000):
         routes.add(offset % 2, offset // 2, "fleet", f"{offset:036}", DEVICE)
-    prober = Prober("all", 3, "gw1", appender, routes, RouterView(3, 2), 1, Mock(), RoundTrip(10))
+    prober = new_prober(appender, routes, partitions=3, tables=2)
     loop.time.return_value = 0
     prober.start()
     for second in range(1, 10):
@@ -81,7 +76,7 @@ def test_a_router_that_has_just_returned_is_not_fenced_while_it_starts_again(mon
     monkeypatch.setattr("asyncio.get_running_loop", lambda: loop)
     for offset in range(50_000):
         routes.add(0, offset, "fleet", f"{offset:036}", DEVICE)
-    prober = Prober("all", 2, "gw1", appender, routes, RouterView(2, 1), 1, Mock(), RoundTrip(10))
+    prober = new_prober(appender, routes, partitions=2)
     loop.time.return_value = 0
     prober.start()
     loop.time.return_value = 60

@@ -7,22 +7,21 @@ from contextlib import suppress
 from typing import Any
 
 import pytest
-from confluent_kafka import Consumer, Message, TopicPartition
 
 from admin.node.combined import Gateway
 from admin.stack.gateway import MqttAddress
 from bench.relay import KafkaRelay
 from coordinator.sessions.will_publications import WillPublications
 from edge.client import Client, ConnectionLostError
-from edge.gateway.connections.session_events import SessionEvents
 from edge.mqtt.packets import Connect, Will
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
-from sluicemq.contracts.session_event import ConnectRequested, SessionEvent
+from sluicemq.contracts.link.port import Log
+from sluicemq.contracts.session_event import ConnectRequested, encode
 from sluicemq.kafka_config.timeouts import round_trip
-from sluicemq.kafka_io.offsets import first_ends
 from tests.live.peers import eventually
 from tests.nodes import Cluster, SharedGateways, Starting
+from tests.topic_records import committed_records, values_of
 
 pytestmark = [pytest.mark.system, pytest.mark.simulated]
 
@@ -112,14 +111,6 @@ async def test_a_gateway_without_a_store_offers_no_sessions(
     assert caplog.text.count("set SLUICEMQ_STORE") == 1
 
 
-async def send_events(gateway: Gateway, events: dict[str, SessionEvent]) -> None:
-    """Wait until a gateway's events are in their clients' logs."""
-    durable = Durable()
-    for client_id, event in events.items():
-        SessionEvents(gateway.edge.context.link).send(client_id, event, durable.one())
-    await durable.all()
-
-
 def delayed(topic: str, delay: int) -> Will:
     """A will with a delay."""
     return Will(topic, b"gone", 1, properties=Properties(will_delay_interval=delay))
@@ -134,7 +125,7 @@ async def test_the_last_gateways_publish_their_wills_before_they_stop(
     prepare = WillPublications.prepare
     monkeypatch.setattr(WillPublications, "prepare", lambda *given: time.sleep(2) or prepare(*given))
     monkeypatch.setattr("coordinator.sessions.service._APPLY_SECONDS", 120)
-    started, topic, watch = await asyncio.gather(*map(start, nodes)), unique("last"), Watch(cluster)
+    started, topic = await asyncio.gather(*map(start, nodes)), unique("last")
     names = [f"{topic}-{number}" for number in range(1_200)]
     clients = await asyncio.gather(
         *(
@@ -144,13 +135,13 @@ async def test_the_last_gateways_publish_their_wills_before_they_stop(
     )
     await asyncio.gather(*(gateway.stop() for gateway, _ in started))
     await asyncio.gather(*(client.ended for client in clients))
-    assert sorted(watch.values(topic)) == sorted(name.encode() for name in names)
+    assert sorted(published(cluster, topic)) == sorted(name.encode() for name in names)
 
 
 @pytest.mark.long
 @pytest.mark.only_real("a relay to Kafka")
 async def test_the_last_gateway_publishes_its_wills_on_a_slow_kafka(start, cluster, unique):
-    topic, watch = unique("slow"), Watch(cluster)
+    topic = unique("slow")
     names = [f"{topic}-{number}" for number in range(1_200)]
     with KafkaRelay(cluster.kafka) as relay:
         gateway, address = await start("gw1", kafka=relay.bootstrap)
@@ -161,7 +152,7 @@ async def test_the_last_gateway_publishes_its_wills_on_a_slow_kafka(start, clust
         await eventually(lambda: round_trip(gateway.config.connection).is_slow, "a slow Kafka")
         await gateway.stop()
     await asyncio.gather(*(client.ended for client in clients))
-    assert sorted(watch.values(topic)) == sorted(name.encode() for name in names)
+    assert sorted(published(cluster, topic)) == sorted(name.encode() for name in names)
 
 
 @pytest.mark.long
@@ -171,7 +162,6 @@ async def test_a_delayed_will_survives_its_gateways_shutdown(
 ) -> None:
     gateway, address = await start("gw3")
     name, topic = unique("ws"), unique("ws")
-    watch = Watch(cluster)
     client = await join(address, name, 60, will=delayed(topic, 2))
     lingering = await join(address, f"{name}2", 60, will=delayed(topic, 2))
     began_at = time.time()
@@ -179,8 +169,9 @@ async def test_a_delayed_will_survives_its_gateways_shutdown(
     await lingering.ended
     await gateway.stop()
     await client.ended
-    await eventually(lambda: len(watch.values(topic)) == 2, "both wills")
-    assert all(at - began_at > 1.9 for at, _ in watch.records(topic))
+    await eventually(lambda: len(published(cluster, topic)) == 2, "both wills")
+    for record in committed_records(cluster.kafka, cluster.topics.publishes):
+        assert record.key() != topic.encode() or record.timestamp()[1] / 1_000 - began_at > 1.9
 
 
 async def test_a_connection_unknown_to_its_gateway_is_released(
@@ -190,54 +181,18 @@ async def test_a_connection_unknown_to_its_gateway_is_released(
     gateway, address = await start("gw3")
     name = unique("u")
     ghost = ConnectRequested("gw3", gateway.edge.context.incarnation, "c-ghost", False, 0, 5, "DEVICE", 0)
-    await send_events(gateway, {name: ghost})
+    await appended(gateway, Log.SESSION_EVENTS, name.encode(), encode(ghost))
     assert not present(await join(two[0], name))
     await join(address, name)
 
 
-class Durable:
-    """Waits until all that was appended is in Kafka."""
-
-    def __init__(self) -> None:
-        self._futures: list[asyncio.Future[object]] = []
-
-    def one(self):
-        """To be called with an append's result."""
-        future = asyncio.get_running_loop().create_future()
-        self._futures.append(future)
-        return lambda result: future.set_result(result.error)
-
-    async def all(self) -> None:
-        """Wait, and check that nothing was refused."""
-        assert not any(await asyncio.gather(*self._futures))
+async def appended(gateway: Gateway, log: Log, key: bytes, value: bytes | None) -> None:
+    """Write a record as the gateway's edge, and wait until it is in Kafka."""
+    result = asyncio.get_running_loop().create_future()
+    gateway.edge.context.link.append(log, key, value, done=result.set_result)
+    assert not (await result).error
 
 
-class Watch:
-    """What is appended to the log of publishes from now on."""
-
-    def __init__(self, cluster: Cluster) -> None:
-        config = {"bootstrap.servers": cluster.kafka, "group.id": "watch", "enable.partition.eof": True}
-        self._consumer = Consumer(config | {"fetch.wait.max.ms": 10})
-        self._topic = cluster.topics.publishes
-        self._start = first_ends(cluster.kafka, self._topic, 3)
-
-    def messages(self, topic: str) -> list[Message]:
-        """Each record of an MQTT topic."""
-        self._consumer.assign([TopicPartition(self._topic, p, offset) for p, offset in self._start.items()])
-        found, ends = [], 0
-        while ends < len(self._start):
-            message = self._consumer.poll(10.0)
-            assert message is not None
-            if message.error() is not None:
-                ends += 1
-            elif message.key() == topic.encode():
-                found.append(message)
-        return found
-
-    def records(self, topic: str) -> list[tuple[float, bytes]]:
-        """When each record of an MQTT topic was appended, and its value."""
-        return [(found.timestamp()[1] / 1_000, found.value() or b"") for found in self.messages(topic)]
-
-    def values(self, topic: str) -> list[bytes]:
-        """The values alone."""
-        return [value for _, value in self.records(topic)]
+def published(cluster: Cluster, topic: str) -> list[bytes]:
+    """The payloads of an MQTT topic in the log of publishes."""
+    return values_of(cluster.kafka, cluster.topics.publishes, topic.encode())

@@ -12,7 +12,7 @@ from edge.mqtt.packets import Connect, Subscription, Will
 from edge.mqtt.protocol import ProtocolVersion
 from sluicemq.contracts.link.port import Log
 from tests.coordinator.publishing.test_batch_publisher import records
-from tests.coordinator.sessions.test_cluster import Durable, join, present
+from tests.coordinator.sessions.test_cluster import appended, join, present
 from tests.live.peers import eventually, within
 
 pytestmark = pytest.mark.system
@@ -122,9 +122,8 @@ async def test_late_qos_2_messages_wills_and_tombstones_do_no_harm(
         return [record.value() for record in records(cluster, topic) if record.key() == key][-1]
 
     await eventually(lambda: b'"offline"' in latest(topics.sessions, b"gw"), "the connection's end")
-    route, deleted = latest(topics.subscriptions, b"gw\0t"), Durable()
-    gateway.edge.context.link.append(Log.SUBSCRIPTIONS, b"gw\0t", None, done=deleted.one())
-    await deleted.all()
+    route = latest(topics.subscriptions, b"gw\0t")
+    await appended(gateway, Log.SUBSCRIPTIONS, b"gw\0t", None)
     await eventually(
         lambda: latest(topics.subscriptions, b"gw\0t") == route, "the repair of a late tombstone"
     )

@@ -76,24 +76,25 @@ class Setting:
         self.enter("caught up")
         assert await self.released.get() == "caught up"
 
-    async def stop(self) -> None:
-        await self.service.stop()
-        self.appender.flush(120)
+
+@pytest.fixture
+async def setting(cluster: Cluster):
+    yield (setting := Setting(cluster))
+    await setting.service.stop()
+    setting.appender.flush(120)
 
 
-async def test_an_item_waits_for_all_that_was_durable_before_it(cluster: Cluster) -> None:
-    setting = Setting(cluster)
+async def test_an_item_waits_for_all_that_was_durable_before_it(setting: Setting) -> None:
     setting.tail.start()
     for number in range(50):  # each round: durable, enter, released; never released before the tail has it
         await setting.subscribe(f"c{number}", f"t/{number}")
         setting.enter(str(number))
         assert await setting.released.get() == str(number)
         assert setting.pending.match(f"t/{number}", 0) == [RouteHit(f"t/{number}", "gw2")]
-    await setting.stop()
 
 
-async def test_system_messages_wait_for_the_event_loop_only_while_they_have_routes(cluster: Cluster) -> None:
-    setting, messages = Setting(cluster), [("$SYS/a", 1, 100)]
+async def test_system_messages_wait_for_the_event_loop_only_while_they_have_routes(setting: Setting) -> None:
+    messages = [("$SYS/a", 1, 100)]
     routes = setting.service.route_headers(lambda: False)
     await setting.subscribe("c", "#", kind=DEVICE_KIND)
     await setting.service.load()
@@ -107,22 +108,18 @@ async def test_system_messages_wait_for_the_event_loop_only_while_they_have_rout
         setting.pending.prune(subscription_partition("$SYS/+", 2), 100)
         assert routes.of_system(messages) is None
         assert routes.version == setting.pending.version(1)
-    await setting.stop()
 
 
-async def test_items_are_released_in_order(cluster: Cluster) -> None:
-    setting = Setting(cluster)
+async def test_items_are_released_in_order(setting: Setting) -> None:
     setting.tail.start()
     for number in range(1_000):
         setting.enter(str(number))
         if number % 100 == 0:
             await asyncio.sleep(0)
     assert [await setting.released.get() for _ in range(1_000)] == [str(number) for number in range(1_000)]
-    await setting.stop()
 
 
-async def test_nothing_is_released_before_the_tail_reads(cluster: Cluster) -> None:
-    setting = Setting(cluster)
+async def test_nothing_is_released_before_the_tail_reads(setting: Setting) -> None:
     await setting.subscribe("c", "t")
     known = asyncio.Event()
     when_reached = setting.tail.when_reached
@@ -137,11 +134,9 @@ async def test_nothing_is_released_before_the_tail_reads(cluster: Cluster) -> No
     assert setting.released.empty()
     setting.tail.start()
     assert await setting.released.get() == "early"
-    await setting.stop()
 
 
-async def test_leftovers_are_this_nodes_live_subscriptions(cluster: Cluster) -> None:
-    setting = Setting(cluster)
+async def test_leftovers_are_this_nodes_live_subscriptions(setting: Setting) -> None:
     await setting.subscribe("mine", "kept", node="gw1")
     await setting.subscribe("mine", "ended", node="gw1")
     await setting.unsubscribe("mine", "ended")
@@ -157,11 +152,9 @@ async def test_leftovers_are_this_nodes_live_subscriptions(cluster: Cluster) -> 
         await setting.caught_up()
         assert sum(setting.tail.positions.values()) == 7, "one tombstone"
         assert not setting.service.is_clean_at("gw1", keys[0])
-    await setting.stop()
 
 
-async def test_a_node_is_notified_of_its_own_subscriptions_only(cluster: Cluster) -> None:
-    setting = Setting(cluster)
+async def test_a_node_is_notified_of_its_own_subscriptions_only(setting: Setting) -> None:
     setting.tail.start()
     await setting.subscribe("here", "t", node="gw1", kind=DEVICE_KIND)
     await setting.subscribe("gone", "t", node="gw1")
@@ -173,13 +166,9 @@ async def test_a_node_is_notified_of_its_own_subscriptions_only(cluster: Cluster
     await setting.unsubscribe("gone", "t")
     await setting.caught_up()
     assert setting.contradicted == [b"here\0t", b"gone\0t"]
-    await setting.stop()
 
 
-async def test_an_ended_or_clean_subscription_loses_its_device_route(
-    cluster: Cluster,
-) -> None:
-    setting = Setting(cluster)
+async def test_an_ended_or_clean_subscription_loses_its_device_route(setting: Setting) -> None:
     setting.tail.start()
     for client_id in ("stays", "leaves", "becomes clean"):
         await setting.subscribe(client_id, "t", qos=1, kind=DEVICE_KIND)
@@ -192,11 +181,9 @@ async def test_an_ended_or_clean_subscription_loses_its_device_route(
     await setting.subscribe("becomes clean", "t")
     await setting.caught_up()
     assert set(setting.pending.match("t", 1)) == {RouteHit("t", "stays", DEVICE), RouteHit("t", "gw2", NODE)}
-    await setting.stop()
 
 
-async def test_poison_records_are_counted_and_skipped(cluster: Cluster) -> None:
-    setting = Setting(cluster)
+async def test_poison_records_are_counted_and_skipped(setting: Setting) -> None:
     for key, value in (
         (b"no separator", b"{}"),
         (b"c\0f", b"not json"),
@@ -209,4 +196,3 @@ async def test_poison_records_are_counted_and_skipped(cluster: Cluster) -> None:
     await setting.caught_up()
     assert setting.pending.match("good", 0) == [RouteHit("good", "gw2")]
     assert setting.counters.poison_records == 4
-    await setting.stop()

@@ -6,7 +6,7 @@ import itertools
 import pytest
 
 from edge.mqtt.packets import Subscription
-from tests.live.device import device
+from tests.live.device import subscribe_and_leave
 from tests.live.peers import V3_1_1, within
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(360, func_only=True)]
@@ -26,9 +26,7 @@ async def test_others_are_served_while_members_wait_for_a_frozen_store(
 ):
     ending, returning = unique("ending"), unique("returning")
     for member in ending, returning:
-        async with device(gw1, member) as client:
-            await client.subscribe(f"$share/{member}/{topic}/parked", 1)
-            await client.leave()
+        await subscribe_and_leave(gw1, member, f"$share/{member}/{topic}/parked", 1)
     bystander, publisher = await connect(gw2), await connect(gw1)
     await bystander.subscribe(f"$share/other/{topic}/#")
     await publisher.publish(f"{topic}/parked", "parked")

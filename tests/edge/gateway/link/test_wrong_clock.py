@@ -15,11 +15,10 @@ from admin.stack.supervisor import Supervisor
 from bench.relay import KafkaRelay
 from edge.mqtt.properties import Properties
 from sluicemq.contracts import publish_record
-from sluicemq.kafka_io.offsets import Offsets
-from sluicemq.kafka_io.ranges import RangeReader
 from sluicemq.kafka_io.records import record_headers
 from tests.coordinator.sessions.test_cluster import join, present
 from tests.live.peers import Peer, eventually, within
+from tests.topic_records import committed_records
 
 pytestmark = pytest.mark.system
 
@@ -39,20 +38,14 @@ def edge_part(cluster, kafka, shift, settings=None):
     return part, address
 
 
-def records_of(cluster, topic):
-    offsets = Offsets(cluster.kafka)
-    reader = RangeReader(cluster.kafka)
-    return [record for n, end in offsets.ends(topic).items() for record in reader.records(topic, n, 0, end)]
-
-
 async def check_times(cluster, since_ms, payloads):
     """The uplink's retention, the expiry and the node's state all go by the cluster's time."""
     found = {}
     async with asyncio.timeout(60):
         while found.keys() != payloads:
-            records = await asyncio.to_thread(records_of, cluster, cluster.topics.publishes)
+            records = await asyncio.to_thread(committed_records, cluster.kafka, cluster.topics.publishes)
             found = {record.value(): record for record in records if record.key().startswith(b"t/")}
-    uplink = await asyncio.to_thread(records_of, cluster, cluster.topics.uplink("edge"))
+    uplink = await asyncio.to_thread(committed_records, cluster.kafka, cluster.topics.uplink("edge"))
     dated = [record.timestamp()[1] for record in uplink if record.timestamp()[1] >= 0]
     assert dated
     messages = [publish_record.decode(record.key(), b"", record_headers(record)) for record in found.values()]

@@ -1,7 +1,7 @@
 """The state of a persistent session survives its gateway, and both gateways at once."""
 
 from edge.mqtt.packets import PubComp, Publish, PubRec, PubRel
-from tests.live.device import V5, device, publish_all
+from tests.live.device import V5, device, publish_all, subscribe_and_leave
 from tests.live.failures.conftest import PARTITIONS
 from tests.live.failures.kills import Scene
 from tests.live.peers import sibling
@@ -21,9 +21,7 @@ async def publish(scene: Scene, topic: str, *payloads: str, qos: int = 1, **fiel
 async def a_session_without_an_end_survives(scene: Scene) -> None:
     """An expiry of 0xFFFFFFFF outlives the gateways, with its subscription and its messages."""
     name = scene.topic
-    async with device(scene.far, name, V5, session_expiry_interval=FOR_EVER) as here:
-        await here.subscribe(name, 1)
-        await here.leave()
+    await subscribe_and_leave(scene.far, name, name, 1, version=V5, session_expiry_interval=FOR_EVER)
     await publish(scene, name, "before")
     await scene.restart()
     await publish(scene, name, "after")
@@ -55,9 +53,7 @@ async def qos_flows_resume(scene: Scene) -> None:
 async def queued_messages_keep_their_properties(scene: Scene) -> None:
     """All message properties are preserved."""
     name = scene.topic
-    async with device(scene.far, name, V5) as here:
-        await here.subscribe(name)
-        await here.leave()
+    await subscribe_and_leave(scene.far, name, name, version=V5)
     await publish(scene, name, "all of it", qos=2, properties=PROPERTIES)
     await scene.restart()
     async with device(scene.far, name, V5) as here:

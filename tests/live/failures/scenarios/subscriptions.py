@@ -2,16 +2,14 @@
 
 import asyncio
 
-from confluent_kafka import Consumer, TopicPartition
-
 from edge.mqtt.packets import Subscription
 from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
-from sluicemq.contracts.kafka_topics import KafkaTopics, subscription_partition
 from sluicemq.contracts.subscription_record import encode_key
 from tests.live.failures.conftest import PARTITIONS
 from tests.live.failures.kills import Scene
 from tests.live.peers import check_all_since, eventually, sibling, within
+from tests.topic_records import values_of
 
 
 async def subscriptions_end_with_the_gateway(scene: Scene) -> None:
@@ -41,25 +39,10 @@ async def subscriptions_are_tombstoned(scene: Scene) -> None:
     topic = scene.topic
     lost = await scene.connect(scene.far)
     await lost.subscribe(topic, qos=1)
-    key = encode_key(lost.client_id, topic)
-    assert last_value(scene.stack.kafka, topic, key)
+    subscription = scene.stack.kafka, scene.stack.topics.subscriptions, encode_key(lost.client_id, topic)
+    assert values_of(*subscription)[-1]
     await scene.restart()
-    await eventually(lambda: last_value(scene.stack.kafka, topic, key) is None, "the tombstone is written")
-
-
-def last_value(kafka: str, filter: str, key: bytes) -> bytes | None:
-    """The value of a subscription's last record; None for a tombstone."""
-    consumer = Consumer({"bootstrap.servers": kafka, "group.id": "test", "enable.partition.eof": True})
-    topic = KafkaTopics().subscriptions
-    consumer.assign([TopicPartition(topic, subscription_partition(filter, 2), 0)])
-    found: bytes | None = b"there is no record"
-    while (message := consumer.poll(30.0)) is not None:  # a tombstone is falsy
-        if message.error() is not None:
-            break
-        if message.key() == key:
-            found = message.value()
-    consumer.close()
-    return found
+    await eventually(lambda: values_of(*subscription)[-1] is None, "the tombstone is written")
 
 
 async def a_reconnected_subscriber_gets_everything_after_its_suback(scene: Scene) -> None:

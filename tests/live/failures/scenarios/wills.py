@@ -9,15 +9,7 @@ from edge.mqtt.protocol import ProtocolVersion
 from tests.live.failures.kills import Scene
 from tests.live.failures.scenarios.connections import BOUND, SLACK
 from tests.live.peers import Peer, within
-
-SAID = Properties(
-    payload_format_indicator=1,
-    message_expiry_interval=600,
-    content_type="text/plain",
-    response_topic="r",
-    correlation_data=b"\0\xff\x10",
-    user_properties=(("k", "1"), ("k", "2"), ("a", "")),
-)
+from tests.live.test_wills import SAID
 
 
 async def another_gateway_publishes_the_wills(scene: Scene) -> None:
