@@ -5,7 +5,6 @@ from dataclasses import dataclass, field
 from admin.api.attempts import LoginAttempts
 from admin.clients.administered import AdministeredClients
 from admin.cluster.cluster import ObservedCluster
-from admin.cluster.states import ALIVE
 from admin.errors import KafkaUnavailableError
 from sluicemq.contracts.state_record import COORDINATOR, Authentication
 from sluicemq.identity.audit import DEFAULT_DAYS, AuditTrail
@@ -48,11 +47,7 @@ class Services:
         if self.cluster is None:
             return []
         try:
-            gateways = self.cluster.states.view.gateways()
+            nodes = self.cluster.states.view.running_nodes()
         except KafkaUnavailableError:
             return []
-        return [
-            (state.node, state.authentication)
-            for state, seen in gateways
-            if seen.liveness == ALIVE and state.role != COORDINATOR
-        ]
+        return [(state.node, state.authentication) for state in nodes if state.role != COORDINATOR]

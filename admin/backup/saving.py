@@ -12,7 +12,7 @@ from admin.backup.folder import Manifest, Notify, Writer
 from admin.backup.logs import Logs, opened_logs
 from admin.backup.queues import Queues
 from admin.backup.wills import read_wills, with_wills
-from admin.cluster.states import ALIVE, StateView
+from admin.cluster.states import StateView
 from admin.errors import AdminError, UsageError
 from sluicemq.contracts.cluster_settings import APPLICATION_CLIENTS, ID_VALIDATION, STORE
 from sluicemq.contracts.kafka_topics import KafkaTopics
@@ -122,9 +122,7 @@ def _check_store(logs: Logs, settings: SettingsLog, store: Store | None) -> None
 
 
 def _running_nodes(settings: SettingsLog) -> list[str]:
-    return [
-        state.node for state, seen in StateView.of(settings.reports()).gateways() if seen.liveness == ALIVE
-    ]
+    return [state.node for state in StateView.of(settings.reports()).running_nodes()]
 
 
 def _await_edges(logs: Logs, settings: SettingsLog, seconds: float, notify: Notify) -> bool:

@@ -120,11 +120,9 @@ class ObservedCluster:
     @property
     def share_strategies(self) -> dict[str, str]:
         """The running gateways' strategy for each share group; the empty name holds the default."""
-        gateways = self.states.view.gateways()
         found: dict[str, str] = {}
-        for state, seen in gateways:
-            if seen.liveness == ALIVE:
-                found |= state.share_strategies
+        for state in self.states.view.running_nodes():
+            found |= state.share_strategies
         return found
 
     def settings_log(self) -> SettingsLog:

@@ -87,14 +87,14 @@ def _between_nodes(view: StateView, name: str, alternative: str) -> Iterator[Dif
 
 
 def _store_ids(view: StateView) -> Iterable[tuple[str, str | None]]:
-    nodes = [(state.node, state.store_id) for state, seen in view.gateways() if seen.liveness == ALIVE]
+    nodes = [(state.node, state.store_id) for state in view.running_nodes()]
     return nodes + [(state.name, state.store_id) for state, seen in view.sinks() if seen.liveness == ALIVE]
 
 
 def _node_values(view: StateView, name: str) -> Iterator[tuple[str, str | None]]:
     other_role = EDGE if name in COMPARED_ON_COORDINATORS else COORDINATOR
-    for state, seen in view.gateways():
-        if seen.liveness != ALIVE or state.role == other_role:
+    for state in view.running_nodes():
+        if state.role == other_role:
             continue
         if name == PROVIDERS:
             yield state.node, ",".join(state.authentication.providers)

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from admin.cluster.overview import UNKNOWN, router_state, summary
-from admin.cluster.states import ALIVE, StateView
+from admin.cluster.states import StateView
 from sluicemq.contracts.state_record import (
     COMBINED,
     EDGE,
@@ -165,7 +165,7 @@ def router_of(view: StateView) -> RouterDetails:
 
 def table_version(view: StateView) -> list[int | None]:
     """The table version confirmed by all running gateways, per partition of the subscription log."""
-    seen = [state.router.table_version for state, sighting in view.gateways() if sighting.liveness == ALIVE]
+    seen = [state.router.table_version for state in view.running_nodes()]
     known = [versions for versions in seen if versions]
     partitions = max(map(len, known), default=0)
     return [

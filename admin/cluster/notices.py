@@ -5,13 +5,13 @@ That can be deliberate, so a notice does not make a cluster unhealthy.
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from admin.cluster.states import ALIVE, StateView
+from admin.cluster.states import StateView
 from admin.formatting import counted, first_few
 
 
 def notices(view: StateView) -> Iterator[str]:
     """The notices about the running nodes that accept clients."""
-    nodes = [state for state, seen in view.gateways() if seen.liveness == ALIVE and state.listeners]
+    nodes = [state for state in view.running_nodes() if state.listeners]
     yield from access_notices({state.node: state.authentication.providers for state in nodes})
     if asked := sum(state.counters.get("sessions_not_kept", 0) for state in nodes):
         yield (

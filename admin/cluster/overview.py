@@ -171,7 +171,7 @@ def total(rates: Sequence[Rates]) -> Rates:
 
 def summary(view: StateView) -> RouterSummary:
     """Summarize the router's state."""
-    seen = [state.router for state, seen in view.gateways() if seen.liveness == ALIVE]
+    seen = [state.router for state in view.running_nodes()]
     latencies = [report.latency_ms for report in seen if report.latency_ms is not None]
     backlogs = [report.backlog for report in seen if report.backlog is not None]
     router = view.router()

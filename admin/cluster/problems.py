@@ -106,8 +106,8 @@ def security_problems(view: StateView) -> list[Problem]:
             " enable an authentication provider, or listen on loopback",
             Cause.SECURITY,
         )
-        for state, seen in view.gateways()
-        if seen.liveness == ALIVE and state.unauthenticated_listeners
+        for state in view.running_nodes()
+        if state.unauthenticated_listeners
     ]
 
 
@@ -118,11 +118,7 @@ def _of_version(view: StateView) -> Iterator[Problem]:
 
 
 def _of_kafka(view: StateView) -> Iterator[Problem]:
-    slow = [
-        state
-        for state, seen in view.gateways()
-        if seen.liveness == ALIVE and state.kafka_round_trip_ms >= 1_000 * SLOW_SECONDS
-    ]
+    slow = [state for state in view.running_nodes() if state.kafka_round_trip_ms >= 1_000 * SLOW_SECONDS]
     if not slow:
         return
     seconds = max(state.kafka_round_trip_ms for state in slow) / 1_000
@@ -214,9 +210,7 @@ def _of_routers(view: StateView) -> Iterator[Problem]:
 
 def _of_probes(view: StateView) -> Iterator[Problem]:
     unanswered = ", ".join(
-        gateway.node
-        for gateway, seen in view.gateways()
-        if seen.liveness == ALIVE and gateway.router.outstanding_probes > _UNANSWERED
+        gateway.node for gateway in view.running_nodes() if gateway.router.outstanding_probes > _UNANSWERED
     )
     if unanswered:
         yield _problem(
@@ -229,7 +223,7 @@ def _of_partitions(view: StateView) -> Iterator[Problem]:
     active = view.active_router()
     if active is None or active[0].state not in ("running", "rolling_over"):
         return
-    reports = [state.router for state, seen in view.gateways() if seen.liveness == ALIVE]
+    reports = [state.router for state in view.running_nodes()]
     slow = [report for report in reports if report.latency_ms and report.latency_ms.p50 >= _BEHIND_MS]
     if (worst := max(slow, key=lambda report: report.backlog or 0, default=None)) and (
         worst.backlog or 0

@@ -7,7 +7,7 @@ from functools import partial
 
 from admin.clients.asking import ask
 from admin.clients.errors import ClusterTimeoutError, ConflictError, NotReadyError
-from admin.cluster.states import ALIVE, StateView
+from admin.cluster.states import StateView
 from sluicemq.contracts import client_activity, command_answer, hook_trial, typed_json
 from sluicemq.contracts.client_activity import ActivityWanted, ClientActivity
 from sluicemq.contracts.hook_trial import TrialResult, TrialWanted
@@ -34,7 +34,7 @@ class Questions:
 
     def activity(self, node: str, client_id: str, topic: str | None = None) -> ClientActivity:
         """What a node knows about a client, and whether that may receive a topic."""
-        running = {state.node: state for state, seen in self._states.gateways() if seen.liveness == ALIVE}
+        running = {state.node: state for state in self._states.running_nodes()}
         if node not in running:
             raise ConflictError(f"its node {node} is not running, or cannot reach Kafka")
         wanted = ActivityWanted(uuid.uuid4().hex, client_id, topic)

@@ -1,6 +1,6 @@
 """The quotas that running nodes report as nearly full; pure."""
 
-from admin.cluster.states import ALIVE, StateView
+from admin.cluster.states import StateView
 from admin.formatting import size
 from sluicemq.contracts import quotas
 from sluicemq.contracts.quotas import QuotaUsage
@@ -21,7 +21,7 @@ _SUBJECTS = {
 
 def nearly_full(view: StateView) -> dict[str, QuotaUsage]:
     """By setting, the highest usage that a node reports."""
-    reported = [quota for state, seen in view.gateways() if seen.liveness == ALIVE for quota in state.quotas]
+    reported = [quota for state in view.running_nodes() for quota in state.quotas]
     reported.sort(key=lambda quota: (quota.setting, quota.ratio))
     return {quota.setting: quota for quota in reported if quota.setting in _SUBJECTS}
 

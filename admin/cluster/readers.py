@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from admin.cluster.kafka import Group, KafkaObserver
 from admin.cluster.overview import UNKNOWN, router_state, summary
 from admin.cluster.sinks import Sinks
-from admin.cluster.states import ALIVE, StateView
+from admin.cluster.states import StateView
 from sluicemq.contracts import session_census
 from sluicemq.contracts.consumer_groups import (
     forwarders_group,
@@ -130,7 +130,7 @@ class Readers:
         """The router's lag as of the latest probes, which slightly overstates it under load."""
         topic = self._names.publishes
         router = self._states.router()
-        known = [state.router.routed for state, seen in self._states.gateways() if seen.liveness == ALIVE]
+        known = [state.router.routed for state in self._states.running_nodes()]
         known += [router[0].routed] if router is not None else []
         lags = []
         for number in range(partitions.get(topic, 0)):

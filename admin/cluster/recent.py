@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from admin.cluster.overview import Overview
-from admin.cluster.states import ALIVE, StateView
+from admin.cluster.states import StateView
 from admin.errors import KafkaUnavailableError
 from sluicemq.contracts.state_record import COORDINATOR, Rates
 
@@ -40,8 +40,8 @@ class Sample:
             overview.router.latency_p99_ms,
             {
                 state.node: state.messages.in_per_s
-                for state, seen in view.gateways()
-                if seen.liveness == ALIVE and state.role != COORDINATOR
+                for state in view.running_nodes()
+                if state.role != COORDINATOR
             },
         )
 

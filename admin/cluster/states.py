@@ -102,17 +102,15 @@ class StateView:
 
     def gateways(self) -> list[tuple[GatewayState, Seen]]:
         """The nodes of all roles, by node id."""
-        found = [(state, self._seen(state, at)) for state, at in list(self._found.values())
-                 if isinstance(state, GatewayState)]  # fmt: skip
-        return sorted(found, key=lambda pair: pair[0].node)
+        return sorted(self._of(GatewayState), key=lambda pair: pair[0].node)
+
+    def running_nodes(self) -> list[GatewayState]:
+        """Those that still report, by node id."""
+        return [state for state, seen in self.gateways() if seen.liveness == ALIVE]
 
     def routers(self) -> list[tuple[RouterState, Seen]]:
         """All routers, by id. One that ended without a stable id is omitted once another has started."""
-        found = [
-            (state, self._seen(state, at))
-            for _, (state, at) in sorted(self._found.copy().items())
-            if isinstance(state, RouterState)
-        ]
+        found = self._of(RouterState)
         last_start_ms = max((state.started_at_ms for state, _ in found), default=0)
         return [
             (state, seen)
@@ -135,19 +133,21 @@ class StateView:
 
     def sinks(self) -> list[tuple[SinkState, Seen]]:
         """All sinks, by name."""
-        found = sorted(self._found.copy().items())
-        return [(state, self._seen(state, at)) for _, (state, at) in found if isinstance(state, SinkState)]
+        return self._of(SinkState)
 
     def integrations(self) -> dict[str, Workers]:
         """The records of all workers, running or not, by integration."""
         found: dict[str, Workers] = {}
-        for _, (state, at) in sorted(self._found.copy().items()):
-            if isinstance(state, IntegrationState):
-                found.setdefault(state.name, []).append((state, self._seen(state, at)))
+        for state, seen in self._of(IntegrationState):
+            found.setdefault(state.name, []).append((state, seen))
         return dict(sorted(found.items()))
 
-    def _seen(self, state: ComponentState, at: float) -> Seen:
-        return Seen(state, max(0.0, self.clock() - at))
+    def _of[State: ComponentState](self, kind: type[State]) -> list[tuple[State, Seen]]:
+        return [
+            (state, Seen(state, max(0.0, self.clock() - at)))
+            for _, (state, at) in sorted(self._found.copy().items())
+            if isinstance(state, kind)
+        ]
 
 
 class StateReader:
