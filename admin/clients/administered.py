@@ -237,10 +237,7 @@ class AdministeredClients:
 
     def _connection(self, client_id: str) -> str:
         with self.view.reading() as view:
-            session = view.sessions.get(client_id)
-        if session is None:
-            raise _no_session(client_id)
-        return session.connection
+            return view.sessions.existing(client_id).connection
 
     def _send(
         self, client_id: str, action: str, subscriptions: tuple[Subscription, ...] = (), filters: tuple[str, ...] = ()
@@ -250,7 +247,7 @@ class AdministeredClients:
         while True:
             answer = self.commands.send(client_id, action, subscriptions, filters)
             if answer.outcome == NO_SESSION:
-                raise _no_session(client_id)
+                raise NotFoundError(f"client {client_id!r} has no session")
             if answer.outcome != MOVED:
                 return answer
             if time.monotonic() - began_at > self.limit(TIMEOUT_SECONDS, ROUND_TRIPS):
@@ -308,7 +305,3 @@ def _options(subscription: Subscription | SubscriptionRecord) -> tuple[object, .
         subscription.retain_handling,
         subscription.subscription_id or None,
     )
-
-
-def _no_session(client_id: str) -> NotFoundError:
-    return NotFoundError(f"client {client_id!r} has no session")

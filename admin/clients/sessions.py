@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 import msgspec
 
+from admin.clients.errors import NotFoundError
 from admin.clients.names import SortedNames
 from admin.clients.search import matcher
 from sluicemq.contracts import session_record, will_record
@@ -141,6 +142,12 @@ class SessionsView:
         row = self._sessions.get(client_id)
         return None if row is None else row.record()
 
+    def existing(self, client_id: str) -> SessionRecord:
+        """Like `get`, but raises `NotFoundError`."""
+        if (session := self.get(client_id)) is None:
+            raise NotFoundError(f"client {client_id!r} has no session")
+        return session
+
     def place(self, client_id: str) -> ApplicationProgress | None:
         """A persistent APPLICATION's progress; None if it has not recorded any."""
         return self._places.get(client_id)
@@ -171,11 +178,9 @@ class SessionsView:
         if query.sort != "client_id":
             by = SORTS[query.sort]
             names = sorted(names, key=lambda name: by(name, sessions[name]), reverse=query.descending)  # type: ignore[arg-type,return-value] # each sorts by one type
-            page = names[offset : offset + limit]
         elif query.descending:
-            page = names[::-1][offset : offset + limit]
-        else:
-            page = names[offset : offset + limit]
+            names = names[::-1]
+        page = names[offset : offset + limit]
         return len(names), [(name, sessions[name].record()) for name in page]
 
     def _matching(self, query: ClientQuery) -> list[str]:

@@ -11,7 +11,7 @@ from admin.api.clients_models import ActivityModel, ClientDetailsModel, ClientMo
 from admin.api.dependencies import NeedsCluster
 from admin.api.paging import Limit, Offset, Page, SearchOrPattern, Tenant
 from admin.api.unhooked import HIDDEN_TOPIC, SeesUnhooked
-from admin.clients.errors import NotFoundError, RejectedError
+from admin.clients.errors import RejectedError
 from admin.clients.handover import Handover
 from admin.clients.queued import ApplicationMessages, DeviceMessages
 from admin.clients.sessions import ClientQuery
@@ -59,12 +59,10 @@ def list_clients(
 def show_client(sees_unhooked: SeesUnhooked, clients: Clients, client_id: ClientId) -> ClientDetailsModel:
     """Show a client's session, subscriptions, queued messages and will."""
     with clients.view.reading() as view:
-        session = view.sessions.get(client_id)
+        session = view.sessions.existing(client_id)
         place = view.sessions.place(client_id)
         will = view.sessions.will(client_id)
         subscriptions = view.subscriptions.of_client(client_id)
-    if session is None:
-        raise NotFoundError(f"client {client_id!r} has no session")
     if will is not None and not sees_unhooked:
         will = replace(will, will=replace(will.will, topic=HIDDEN_TOPIC))
     messages: DeviceMessages | ApplicationMessages | None = None
@@ -82,9 +80,7 @@ def show_activity(
 ) -> ActivityModel:
     """Ask a client's node for its traffic, its drops, and its last refused filters and publishes."""
     with clients.view.reading() as view:
-        session = view.sessions.get(client_id)
-    if session is None:
-        raise NotFoundError(f"client {client_id!r} has no session")
+        session = view.sessions.existing(client_id)
     from_queue = queue_drops(client_id, cluster.states.view)
     activity = cluster.questions.activity(session.node, client_id)
     if not sees_unhooked:

@@ -86,16 +86,13 @@ def show_node(node: PathName, _: Viewer, cluster: NeedsCluster) -> Node:
     for found in nodes_of(cluster.states.view):
         if found.node == node:
             return found
-    raise _no_node(node)
+    raise ProblemError(HTTPStatus.NOT_FOUND, f"unknown node {node!r}: `/nodes` lists the known nodes")
 
 
 @router.delete("/nodes/{node}", status_code=HTTPStatus.NO_CONTENT)
 def forget_node(node: PathName, _: Operator, cluster: NeedsCluster) -> None:
     """Remove an unresponsive or stopped node from the list."""
-    found = {state.node: seen for state, seen in cluster.states.view.gateways()}.get(node)
-    if found is None:
-        raise _no_node(node)
-    if found.liveness == ALIVE:
+    if show_node(node, _, cluster).state == ALIVE:
         raise ProblemError(HTTPStatus.CONFLICT, f"{node} is running: stop it first")
     cluster.forget_node(node)
 
@@ -189,7 +186,3 @@ def show_statistics(
 def list_counters(_: Viewer, store: NeedsStatistics) -> Counted:
     """List the nodes and counters that have statistics."""
     return Counted(nodes=store.nodes(), counters=store.counters())
-
-
-def _no_node(node: str) -> ProblemError:
-    return ProblemError(HTTPStatus.NOT_FOUND, f"unknown node {node!r}: `/nodes` lists the known nodes")

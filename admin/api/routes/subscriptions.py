@@ -9,7 +9,6 @@ from admin.api.caller import Clients, Operator, Viewer
 from admin.api.clients_models import GivenSubscription, SubscriptionModel
 from admin.api.paging import Limit, Offset, Page, SearchOrPattern, Tenant, page
 from admin.api.routes.clients import ClientId
-from admin.clients.errors import NotFoundError
 from admin.clients.subscriptions import ShareGroup, SubscriptionQuery
 from sluicemq.formats.topics import canonical_filter, validate_topic
 
@@ -67,8 +66,7 @@ def list_subscriptions_of_client(
 ) -> Page[SubscriptionModel]:
     """List a client's subscriptions, by filter."""
     with clients.view.reading() as view:
-        if view.sessions.get(client_id) is None:
-            raise NotFoundError(f"client {client_id!r} has no session")
+        view.sessions.existing(client_id)
         found = view.subscriptions.of_client(client_id)
     return page([SubscriptionModel.of(subscription) for subscription in found], offset, limit)
 
