@@ -288,7 +288,7 @@ def up(
         if grow:
             grow_stack(options, notify)
         with embedded_stack(options, notify) as stack, _awaiting_sinks(stack):
-            print(ready_line(stack), flush=True)  # noqa: T201  (the line that scripts wait for)
+            print(f"READY {stack_json(stack)}", flush=True)  # noqa: T201  (the line that scripts wait for)
             if not stack.mqtt:
                 notify("No node accepts MQTT clients, so `sluicemq backup` now makes an exact copy.")
             if stack.administration:
@@ -323,11 +323,6 @@ def announce_console(administration: Administration, *, is_own: bool) -> None:
     setting = f"SLUICEMQ_DATABASE={administration.database} " if is_own else ""
     config = f" --config {shlex.quote(str(file))}" if (file := file_path()) else ""
     notify(f"No users exist yet. Create the administrator with:  {setting}sluicemq users add NAME{config}")
-
-
-def ready_line(stack: Stack) -> str:
-    """The line that announces that the stack accepts clients."""
-    return f"READY {stack_json(stack)}"
 
 
 def stack_json(stack: Stack) -> str:

@@ -18,7 +18,8 @@ from pathlib import Path
 
 from admin.errors import AdminError
 from admin.stack.class_sharing import MAKING_VARIABLE, archive
-from admin.stack.kafka import KafkaBroker, running_kafka
+from admin.stack.jars import broker_jars
+from admin.stack.kafka import running_kafka
 from admin.stack.router import train
 from admin.stack.spark_submit import class_path
 
@@ -26,7 +27,7 @@ from admin.stack.spark_submit import class_path
 def main() -> int:
     """Create the missing archives. A failure is only a warning."""
     wanted = [
-        ("kafka", archive("kafka", KafkaBroker.class_path())),
+        ("kafka", archive("kafka", broker_jars())),
         ("router", archive("router", class_path())),
     ]
     missing = [part for part, path in wanted if not path.exists()]

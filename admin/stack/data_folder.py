@@ -71,16 +71,6 @@ class DataFolder:
         return self.path / "router"
 
     @property
-    def snapshots(self) -> Path:
-        """The router's copies of the subscription table."""
-        return self.router / "snapshots"
-
-    @property
-    def scratch(self) -> Path:
-        """Spark's scratch space, which a new run does not need."""
-        return self.router / "scratch"
-
-    @property
     def sink_scratch(self) -> Path:
         """The sinks' scratch space, which a new run does not need: each sink stores its offsets with its output."""
         return self.path / "sink" / "scratch"

@@ -119,11 +119,6 @@ class KafkaBroker:
         command = broker_command(self._properties, self.heap_mib)
         return Part("kafka", command, milestones=(STARTED,), stop_timeout=stop_timeout)
 
-    @staticmethod
-    def class_path() -> list[Path]:
-        """The broker's jars."""
-        return broker_jars()
-
     @property
     def _properties(self) -> Path:
         return self.data / "kafka.properties"

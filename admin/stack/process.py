@@ -64,10 +64,8 @@ class ChildProcess:
 
     def signal(self, number: signal.Signals) -> None:
         """Send a signal to the process group."""
-        try:
+        with suppress(ProcessLookupError):
             os.killpg(self.pid, number)
-        except ProcessLookupError:
-            pass
 
     def wait(self) -> int:
         """Wait for the exit, kill remaining descendants, and return the status (negative for a signal)."""

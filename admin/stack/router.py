@@ -75,13 +75,13 @@ def router_part(
     Raises:
         AdminError: PySpark, the job, or its settings are not installed.
     """
-    scratch, snapshots = (data.path / name / folder.name for folder in (data.scratch, data.snapshots))
+    scratch = data.path / name / "scratch"
     scratch.parent.mkdir(parents=True, exist_ok=True)
     # Spark never cleans up after a killed run.
     shutil.rmtree(scratch, ignore_errors=True)
     command = _submit(scratch, slots_for(partitions), cluster, heap)
     command += ["--kafka", kafka, "--trigger", "realtime"]
-    command += ["--snapshot-dir", str(snapshots), "--router-id", name, *job_options]
+    command += ["--snapshot-dir", str(data.path / name / "snapshots"), "--router-id", name, *job_options]
     environment = submit_environment() | (cluster.environment() if cluster else {})
     environment["SPARK_SUBMIT_OPTS"] += f" {shlex.join((*_HEAP, *ROUTER_JIT))}"
     return Part(name, command, milestones=(STARTED,), environment=environment, stop_timeout=20.0)

@@ -11,7 +11,7 @@ import pytest
 
 from admin.cluster.kafka import KafkaObserver
 from admin.stack.gateway import MqttAddress
-from admin.stack.jars import KAFKA_VERSION, KAFKA_VERSION_VARIABLE
+from admin.stack.jars import KAFKA_VERSION, KAFKA_VERSION_VARIABLE, broker_jars
 from admin.stack.kafka import running_kafka
 from admin.stack.wheel import build_wheel
 from bench.up import running_up
@@ -43,7 +43,7 @@ async def route(ready, connect):  # noqa: F811
 async def test_an_existing_kafka(version, tmp_path, monkeypatch, connect):  # noqa: F811
     monkeypatch.setenv(KAFKA_VERSION_VARIABLE, version)
     with running_kafka(tmp_path / "kafka", stop_timeout=0) as (broker, _):
-        assert any(jar.name == f"kafka_2.13-{version}.jar" for jar in broker.class_path())
+        assert any(jar.name == f"kafka_2.13-{version}.jar" for jar in broker_jars())
         for action in "create", "check":
             command = [sys.executable, "-m", "sluicemq", "topics", action, "--kafka", broker.bootstrap]
             await asyncio.to_thread(subprocess.run, command, check=True)
