@@ -10,6 +10,8 @@ from nicegui.events import GenericEventArguments
 from admin.console.fields import text_field
 from admin.console.static_files import STATIC
 from admin.console.view import HOME, View
+from admin.formatting import ago, timestamp
+from sluicemq.contracts.wall_clock import epoch_ms
 
 Row = dict[str, Any]
 PAGE_SIZE = 50
@@ -262,3 +264,15 @@ def unpaged(view: View, path: str, *names: str) -> Fetch:
         return len(found), found[request.offset : request.offset + request.limit]
 
     return fetch
+
+
+def time_cell(at_ms: int) -> Cell:
+    """A relative time, with the exact one as its tooltip."""
+    return Cell(ago(at_ms, epoch_ms()), hint=timestamp(at_ms))
+
+
+def expiry_cell(at_ms: int | None) -> Cell:
+    """When something expires."""
+    if at_ms is None:
+        return Cell("never")
+    return Cell("expired", tone="quiet") if at_ms <= epoch_ms() else time_cell(at_ms)

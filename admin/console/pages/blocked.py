@@ -8,12 +8,11 @@ from nicegui import ui
 from admin.console.calls import ApiError
 from admin.console.dialogs import confirm, confirm_removal, form_dialog
 from admin.console.fields import choice_field, text_field
-from admin.console.listing import Action, Cell, Column, Listing, Row, paged
+from admin.console.listing import Action, Cell, Column, Listing, Row, expiry_cell, paged, time_cell
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import page_head, primary_button
-from admin.formatting import ago, counted, timestamp
-from sluicemq.contracts.wall_clock import epoch_ms
+from admin.formatting import counted
 from sluicemq.formats.mount_points import split_client_id
 
 SUBJECTS = {"client-id": "Client ID", "username": "User name", "address": "Address"}
@@ -111,7 +110,7 @@ async def blocked(view: View) -> None:
             Column("Match on", lambda row: SUBJECTS[row["subject"]]),
             Column("Applies to", _scope),
             Column("Reason", lambda row: row["reason"]),
-            Column("Expires", _until),
+            Column("Expires", lambda row: expiry_cell(row["expires_at_ms"])),
         ),
         (Action("Unblock", unblock),) if view.may_change else (),
         empty="No blocked clients.",
@@ -124,14 +123,6 @@ def _scope(row: Row) -> str:
     if row["mount_point"] is None:
         return _SCOPES["all"]
     return f"The tenant {row['mount_point']}" if row["mount_point"] else _SCOPES["outside"]
-
-
-def _until(row: Row) -> Cell:
-    ends = row["expires_at_ms"]
-    now_ms = epoch_ms()
-    if ends is None:
-        return Cell("never")
-    return Cell("expired", tone="quiet") if ends <= now_ms else Cell(ago(ends, now_ms), hint=timestamp(ends))
 
 
 @console_page("/unauthorized", "Unauthorized clients")
@@ -167,10 +158,7 @@ async def unauthorized(view: View) -> None:
             Column("User name", lambda row: row["username"] or ""),
             Column("Address", lambda row: row["address"]),
             Column("Reason", lambda row: row["reason"]),
-            Column(
-                "Last attempt",
-                lambda row: Cell(ago(row["at_ms"], epoch_ms()), hint=timestamp(row["at_ms"])),
-            ),
+            Column("Last attempt", lambda row: time_cell(row["at_ms"])),
             Column("Attempts", lambda row: f"{row['attempts']:,}", number=True),
         ),
         (Action("Block", block, danger=True), Action("Forget", forget)) if view.may_change else (),

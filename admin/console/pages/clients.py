@@ -5,13 +5,11 @@ from urllib.parse import quote
 from nicegui import ui
 
 from admin.console.fields import choice_field
-from admin.console.listing import Action, Cell, Column, Listing, Row, paged
+from admin.console.listing import Action, Cell, Column, Listing, Row, paged, time_cell
 from admin.console.pages.client_actions import clear_session, disconnect
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import page_head
-from admin.formatting import ago, timestamp
-from sluicemq.contracts.wall_clock import epoch_ms
 
 STATES = {
     "connected": ("Connected", "good"),
@@ -93,4 +91,4 @@ def _since(row: Row) -> Cell:
     at_ms = row["connected_at_ms"] if row["is_connected"] else row["disconnected_at_ms"]
     if at_ms is None:
         return Cell("")
-    return Cell(ago(at_ms, epoch_ms()), hint=timestamp(at_ms))
+    return time_cell(at_ms)

@@ -4,14 +4,13 @@ from nicegui import ui
 
 from admin.console.dialogs import confirm_removal
 from admin.console.fields import text_field
-from admin.console.listing import Action, Cell, Column, Listing, Row, paged
+from admin.console.listing import Action, Cell, Column, Listing, Row, paged, time_cell
 from admin.console.pages.clients import client_cell
 from admin.console.pages.message_dialog import show_message
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import page_head
-from admin.formatting import ago, size, timestamp
-from sluicemq.contracts.wall_clock import epoch_ms
+from admin.formatting import size, timestamp
 
 
 @console_page("/retained", "Retained messages")
@@ -54,7 +53,7 @@ async def retained(view: View) -> None:
             Column("Payload", lambda row: Cell(row["preview"] or "", mono=True)),
             Column("Size", lambda row: size(row["size"]), number=True, sort="size"),
             Column("QoS", lambda row: str(row["qos"])),
-            Column("Published", _published, sort="published_at_ms"),
+            Column("Published", lambda row: time_cell(row["published_at_ms"]), sort="published_at_ms"),
             Column("Publisher", lambda row: client_cell(row["client_id"]) if row["client_id"] else ""),
             Column("Expires", lambda row: timestamp(row["expires_at_ms"])),
         ),
@@ -69,7 +68,3 @@ async def retained(view: View) -> None:
         system = ui.checkbox("Show $SYS", on_change=listing.reload)
         ui.button("Refresh", on_click=listing.refresh).props("outline no-caps")
     await listing.refresh()
-
-
-def _published(row: Row) -> Cell:
-    return Cell(ago(row["published_at_ms"], epoch_ms()), hint=timestamp(row["published_at_ms"]))

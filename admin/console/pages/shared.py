@@ -11,9 +11,9 @@ from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import heading, page_head, primary_button
 from admin.formatting import counted
+from admin.share_entities import DEFAULT_PARTITIONS
 from sluicemq.formats.topics import SHARE_PREFIX
 
-_DEFAULT_PARTITIONS = 4
 _REFRESH_SECONDS = 5.0
 
 
@@ -49,7 +49,7 @@ async def shared_subscriptions(view: View) -> None:
             form["filter"] = text_field("Filter", required=True, mono=True, hint="Without $share/<group>/")
             form["partitions"] = number_field(
                 "Partitions",
-                _DEFAULT_PARTITIONS,
+                DEFAULT_PARTITIONS,
                 low=1,
                 hint="Limits a group's parallel consumers",
             )

@@ -3,16 +3,14 @@
 from nicegui import ui
 
 from admin.api.path_names import encode_name
+from admin.api.routes.users import MAX_TOKEN_DAYS
 from admin.console.dialogs import confirm_removal, form_dialog
 from admin.console.fields import number_field, text_field
-from admin.console.listing import Action, Cell, Column, Listing, Row, unpaged
+from admin.console.listing import Action, Column, Listing, Row, expiry_cell, unpaged
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import page_head, primary_button
-from admin.formatting import ago, timestamp
-from sluicemq.contracts.wall_clock import epoch_ms
-
-MAX_TOKEN_DAYS = 3_650
+from admin.formatting import timestamp
 
 
 @console_page("/tokens", "Tokens")
@@ -58,20 +56,13 @@ async def tokens(view: View) -> None:
             Column("Name", lambda row: row["name"]),
             Column("User", lambda row: row["user"]),
             Column("Created", lambda row: timestamp(row["created_at_ms"])),
-            Column("Expires", _ends),
+            Column("Expires", lambda row: expiry_cell(row["expires_at_ms"])),
         ),
         (Action("Remove", remove, danger=True),),
         empty="There are no tokens.",
         search="Search by name or user",
     )
     await listing.refresh()
-
-
-def _ends(row: Row) -> Cell:
-    now_ms = epoch_ms()
-    if row["expires_at_ms"] <= now_ms:
-        return Cell("expired", tone="quiet")
-    return Cell(ago(row["expires_at_ms"], now_ms), hint=timestamp(row["expires_at_ms"]))
 
 
 def _show(name: str, token: str) -> None:

@@ -5,12 +5,11 @@ from typing import Any
 from nicegui import ui
 
 from admin.console.fields import text_field
-from admin.console.listing import Action, Cell, Column, Listing, PageRequest, Row
+from admin.console.listing import Action, Cell, Column, Listing, PageRequest, Row, time_cell
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import page_head
-from admin.formatting import ago, counted, duration, rate, size, timestamp
-from sluicemq.contracts.wall_clock import epoch_ms
+from admin.formatting import counted, duration, rate, size
 
 REFRESH_SECONDS = 2.0
 
@@ -64,9 +63,7 @@ async def topics(view: View) -> None:
         (
             Column("Topic", _topic),
             Column("Last value", _value),
-            Column(
-                "Age", lambda row: Cell(ago(row["last_at_ms"], epoch_ms()), hint=timestamp(row["last_at_ms"]))
-            ),
+            Column("Age", lambda row: time_cell(row["last_at_ms"])),
             Column("Messages", lambda row: f"{row['messages']:,}", number=True),
             Column("Per second", lambda row: rate(row["rate"]), number=True),
         ),
