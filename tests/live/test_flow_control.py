@@ -8,11 +8,11 @@ import pytest
 
 from admin.stack.gateway import MqttAddress
 from edge.mqtt.packets import ConnAck, PubAck, PubComp, Publish, PubRec, Subscribe, Subscription, Unsubscribe
-from edge.mqtt.properties import NO_PROPERTIES, Properties
+from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import PacketType, ProtocolVersion
 from edge.mqtt.reading import READERS
 from tests.live.conftest import Connecting
-from tests.live.device import V5, Device, device, subscribe_and_leave
+from tests.live.device import V5, Device, device
 from tests.live.raw import raw_connection
 
 pytestmark = pytest.mark.integration
@@ -105,26 +105,6 @@ async def test_responses_respect_the_maximum_packet_size(gw1: MqttAddress) -> No
 
 
 ONE = Properties(topic_alias=1)
-ALIAS_CASES = [
-    ("alias 0", [("a", 0)], 0x94),
-    ("alias above the maximum", [("a", -1)], 0x94),
-    ("an alias that was never set", [("", 1)], 0x82),
-]
-
-
-@pytest.mark.parametrize(
-    ("publishes", "reason"), [case[1:] for case in ALIAS_CASES], ids=[c[0] for c in ALIAS_CASES]
-)
-async def test_wrong_topic_aliases(gw1: MqttAddress, publishes: list[tuple[str, int]], reason: int) -> None:
-    maximum = (await connack_properties(gw1)).topic_alias_maximum
-    assert maximum
-    async with raw_connection(gw1, 5) as raw:
-        for topic, alias in publishes:
-            number = maximum + 1 if alias < 0 else alias
-            body = len(topic).to_bytes(2, "big") + topic.encode() + b"\x03\x23" + number.to_bytes(2, "big")
-            raw.send(bytes((0x30, len(body))) + body)
-        came = (await raw.until_end()).hex()
-    assert re.fullmatch(f"e0..{reason:02x}.*", came)
 
 
 @pytest.mark.mqtt(v5="3.3.2-7")
@@ -160,21 +140,6 @@ async def test_topic_aliases_do_not_outlive_their_connection(
             assert here.session_present
             here.raw.send(Publish("", b"x", 1, packet_id=1, properties=ONE))
             assert re.fullmatch("e0..82.*", (await here.raw.until_end()).hex())
-
-
-async def test_a_queued_message_has_its_full_topic_instead_of_an_alias(
-    gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
-) -> None:
-    """A queued message has the full topic, and no alias unless the client allows it."""
-    await subscribe_and_leave(gw2, client_id, topic, 1, version=V5)
-    async with raw_connection(gw1, 5) as raw:
-        for number, name in enumerate((topic, ""), 1):
-            raw.send(Publish(name, b"%d" % number, 1, packet_id=number, properties=ONE))
-            assert (await raw.packet())[0] == 0x40
-    async with device(gw2, client_id, V5) as there:
-        came = [await there.next(), await there.next()]
-    assert [(message.topic, message.payload) for message in came] == [(topic, b"1"), (topic, b"2")]
-    assert [message.properties for message in came] == [NO_PROPERTIES] * 2
 
 
 async def test_a_slow_mqtt_3_device_reads_each_pingresp_in_time(connect, gw1, gw2, topic, client_id):

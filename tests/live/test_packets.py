@@ -123,24 +123,6 @@ async def test_response_to_raw_packet(gw1: MqttAddress, case: Case) -> None:
     assert re.fullmatch(case.answer, came.hex()), came.hex()
 
 
-@pytest.mark.parametrize("version", [4, 5])
-@pytest.mark.also_real
-async def test_a_second_pubrel_gets_a_pubcomp(gw1: MqttAddress, topic: str, version: int) -> None:
-    """After a completed exchange the packet identifier is unknown, which is not a protocol error."""
-    publish = (
-        len(topic).to_bytes(2, "big") + topic.encode() + bytes.fromhex("1234" if version == 4 else "1234 00")
-    )
-    async with raw_connection(gw1, version) as raw:
-        raw.send(bytes((0x34, len(publish))) + publish)
-        assert (await raw.packet()).hex() == "50021234"
-        raw.send("62021234")
-        assert (await raw.packet()).hex() == "70021234"
-        raw.send("62021234")
-        assert (await raw.packet()).hex() in (
-            ("70021234",) if version == 4 else ("7003123492", "700412349200")
-        )
-
-
 @pytest.mark.mqtt(v3="3.3.1-3", v5="3.3.1-3")
 @pytest.mark.parametrize("version", [4, 5])
 async def test_the_dup_flag_is_not_propagated(

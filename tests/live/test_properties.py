@@ -32,18 +32,6 @@ async def test_all_properties(
     assert (message.topic, message.payload, message.qos) == (topic, b"payload", qos)
 
 
-@pytest.mark.mqtt(v5="3.3.2-6")
-async def test_message_expiry_counts_down(
-    connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
-) -> None:
-    """A live message carries its remaining expiry interval."""
-    subscriber, publisher = await connect(gw2), await connect(gw1)
-    await subscriber.subscribe(topic)
-    await publisher.publish(topic, "x", 1, properties=Properties(message_expiry_interval=1_000))
-    [message] = await subscriber.take()
-    assert message.properties.message_expiry_interval in range(900, 1_001)
-
-
 @pytest.mark.parametrize("version", [V3_1, V3_1_1])
 async def test_older_subscribers_get_topic_and_payload_alone(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, version: object

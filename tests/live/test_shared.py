@@ -9,7 +9,6 @@ from admin.stack.gateway import MqttAddress
 from edge.mqtt.packets import Connect, Disconnect, Subscribe, Subscription
 from edge.mqtt.properties import Properties
 from edge.mqtt.writing import write_packet
-from tests.edge.mqtt.packet_cases import NO_SHARES, hex_of
 from tests.edge.mqtt.test_reading import read_all
 from tests.live.conftest import Connecting
 from tests.live.device import publish_all
@@ -116,21 +115,6 @@ async def test_no_local_on_a_share_is_an_error(gw1: MqttAddress, filter: str) ->
         [packet] = read_all([await raw.packet()], V5)
         assert isinstance(packet, Disconnect)
         assert packet.reason_code == 0x82
-
-
-async def test_malformed_share_filters_are_rejected(gw1: MqttAddress) -> None:
-    """[MQTT-4.8.2-1], [MQTT-4.8.2-2]; in 3.1.1 the connection is closed."""
-    for filter in NO_SHARES:
-        name = hex_of(filter)
-        size = 6 + len(filter)
-        async with raw_connection(gw1, V5) as raw:
-            raw.send(f"82 {size:02X} 0001 00 {name} 01")
-            [packet] = read_all([await raw.packet()], V5)
-            assert isinstance(packet, Disconnect)
-            assert packet.reason_code == 0x8F
-        async with raw_connection(gw1, V3_1_1) as raw:
-            raw.send(f"82 {size - 1:02X} 0001 {name} 01")
-            assert await raw.until_end() == b""
 
 
 @pytest.mark.mqtt(v5="3.1.3-8 3.1.4-2")

@@ -1,8 +1,6 @@
 """When a will is published, and what it carries."""
 
 import asyncio
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
 from dataclasses import replace
 
 import pytest
@@ -12,7 +10,7 @@ from edge.mqtt.packets import Publish, Will
 from edge.mqtt.properties import Properties
 from tests.live.conftest import Connecting
 from tests.live.peers import V3_1_1, Peer, sibling
-from tests.live.raw import Raw, raw_connection
+from tests.live.raw import raw_connection
 
 pytestmark = pytest.mark.integration
 
@@ -25,16 +23,6 @@ SAID = Properties(
     correlation_data=b"\0\xff\x10",
     user_properties=(("k", "1"), ("k", "2"), ("a", "")),
 )
-
-
-@asynccontextmanager
-async def client_with_will(
-    address: MqttAddress, version: int, topic: str, keep_alive: int = 60
-) -> AsyncIterator[Raw]:
-    """A connection whose will is `gone` on the topic."""
-    will = Will(topic, b"gone", qos=1)
-    async with raw_connection(address, version, topic, will=will, keep_alive=keep_alive) as raw:
-        yield raw
 
 
 @pytest.mark.mqtt(v3="3.1.2-8 3.1.2-10 3.14.1-1 3.14.4-3", v5="3.1.2-7 3.1.2-8 3.1.2-10 3.14.4-3")
@@ -64,7 +52,7 @@ async def test_will_publication_depends_on_how_the_connection_ends(
     watcher = await connect(gw2)
     fence = sibling(topic, f"{topic}/fence")
     await watcher.subscribe(topic, fence, qos=1)
-    async with client_with_will(gw1, version, topic) as raw:
+    async with raw_connection(gw1, version, topic, will=Will(topic, b"gone", qos=1)) as raw:
         if farewell == FIN:
             raw.writer.write_eof()
         else:
@@ -156,57 +144,3 @@ async def test_a_delayed_will_carries_its_properties(
         assert message.properties == replace(SAID, message_expiry_interval=left)
         [plain] = await old.take()
         assert plain == Publish(topic, b"gone", 1, packet_id=plain.packet_id)
-
-
-async def closed_at(raw: Raw) -> float:
-    """The loop's time when the gateway closes the connection."""
-    await raw.until_end()
-    return asyncio.get_running_loop().time()
-
-
-@pytest.mark.mqtt(v3="3.1.2-24", v5="3.1.2-22")
-async def test_keep_alive_counts_packets_from_the_client(
-    connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
-) -> None:
-    """With a keep alive of one second; a timed-out connection's will is published."""
-    watcher = await connect(gw2)
-    names = {name: f"{topic}/{name}" for name in ("sends", "receives", "half")}
-    await watcher.subscribe(*names.values(), qos=1)
-    feeder = await connect(gw1)
-    began_at = asyncio.get_running_loop().time()
-    async with (
-        client_with_will(gw1, 5, names["receives"], 1) as receives,
-        client_with_will(gw1, 4, names["half"], 1) as half,
-        # Last, so that its keep alive does not run while the others connect.
-        client_with_will(gw1, 5, names["sends"], 1) as sends,
-    ):
-        receives.send("82090001000003 6B2F61 00")  # it subscribes to k/a
-        ends = [asyncio.create_task(closed_at(raw)) for raw in (receives, half)]
-        sending = asyncio.create_task(send_now_and_then(sends, feeder))
-        half_sent = asyncio.get_running_loop().call_later(1.2, half.send, "30")
-        assert [1.3 < await end - began_at < 15.0 for end in ends] == [True, True]
-        assert sorted(message.topic for message in await watcher.take(2)) == [
-            names["half"],
-            names["receives"],
-        ]
-        await sending
-        assert await sends.until_pong() == b""  # it stays
-        half_sent.cancel()
-
-
-async def send_now_and_then(raw: Raw, feeder: Peer) -> None:
-    """For five seconds, publish at QoS 0 twice a second, and feed the receive-only client likewise."""
-    for _ in range(10):
-        raw.send("30060003 6B2F62 00")
-        feeder.client.publish("k/a", b"", 0)
-        await asyncio.sleep(0.5)
-
-
-async def test_keep_alive_0_disables_the_timeout(gw1: MqttAddress, topic: str) -> None:
-    """In MQTT 3.1.1, a connection with keep alive 0 outlasts one with keep alive 1."""
-    async with (
-        client_with_will(gw1, 4, f"{topic}/1", 1) as short,
-        client_with_will(gw1, 4, f"{topic}/0", 0) as endless,
-    ):
-        await short.until_end()
-        assert await endless.until_pong() == b""

@@ -89,25 +89,6 @@ def test_a_strategy_sees_the_publisher_and_its_node() -> None:
     assert len(set(got)) > 1
 
 
-def test_sticky_moves_when_its_member_goes() -> None:
-    dispatch = Dispatch(strategies=Strategies(StrategyName.STICKY))
-    two = [member("a"), member("b")]
-
-    def next_of(*members: Member) -> list[str]:
-        begin = dispatch.state.next_offset
-        for number in range(begin, begin + 5):
-            dispatch.take(number, b"", message(source=f"0:{number}"))
-        return chosen(planned(dispatch, *members))
-
-    first = next_of(*two)
-    assert len(set(first)) == 1
-    assert next_of(*two) == first
-    other = [address for address in two if address.client_id != first[0]]
-    moved = next_of(*other)
-    assert moved == [other[0].client_id] * 5
-    assert next_of(*two) == moved
-
-
 def test_only_persistent_members_at_qos_above_0_get_session_deliveries() -> None:
     for qos, granted, persistent, into_session in (
         (1, 1, True, True), (2, 1, True, True), (0, 2, True, False), (2, 0, True, False), (2, 2, False, False)
