@@ -18,7 +18,6 @@ from admin.clients.view import ClusterView
 from coordinator.sessions.effects import Answer, Disconnect, Effect, Reply, Store, Subscribe, Unsubscribe
 from coordinator.sessions.ownership import Ownership
 from sluicemq.contracts import (
-    command_answer,
     delayed_record,
     publish_record,
     retained_record,
@@ -74,8 +73,6 @@ class FakeCluster:
     is_silent: bool = False
     """Whether commands time out."""
     now_ms: int = 1_764_410_000_000
-    moved: int = 0
-    """The number of commands that find the client reconnecting."""
     device: DeviceMessages = DeviceMessages(12, 1, 4)  # noqa: RUF009  # it is frozen
     _offsets: itertools.count[int] = field(default_factory=lambda: itertools.count(1))
     _payloads: dict[int, PublishRecord] = field(default_factory=dict)
@@ -153,9 +150,6 @@ class FakeCluster:
         self.commands.append((action, client_id))
         if self.is_silent:
             raise ClusterTimeoutError("no gateway has answered within 0 s: see that gateways run")
-        if self.moved:
-            self.moved -= 1
-            return CommandAnswer("k", command_answer.MOVED)
         event = CommandGiven("k", action, tuple(subscriptions), tuple(filters))
         answers = self._apply(client_id, event)
         assert len(answers) == 1

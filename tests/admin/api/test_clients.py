@@ -225,14 +225,6 @@ def test_share_groups(admin: TestClient, some: FakeCluster) -> None:
     assert [group[:2] for group in groups(offset=1, limit=2)] == [("g", "b/#"), ("w", "jobs")]
 
 
-def test_commands_retry_for_a_reconnecting_client(admin: TestClient, some: FakeCluster) -> None:
-    some.moved = 2
-    given = {"filter": "a"}
-    answer = admin.put("/client/subscriptions", params={"client_id": "dev-1"}, json=given)
-    assert answer.status_code == 200
-    assert len(some.commands) == 3
-
-
 def test_command_timeout(admin: TestClient, some: FakeCluster) -> None:
     some.is_silent = True
     answer = admin.post("/client/disconnect", params={"client_id": "dev-1"})

@@ -3,7 +3,6 @@
 import socket
 import subprocess
 import sys
-from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -13,8 +12,6 @@ from admin.cli.addresses import parse_address
 from admin.cli.main import app, main
 from admin.errors import UsageError
 from edge.gateway.settings.config import GatewayConfig
-from sluicemq.contracts.kafka_topics import KafkaTopics
-from tests.conftest import LiveKafka
 
 run = CliRunner().invoke
 
@@ -101,19 +98,3 @@ def test_gateway_without_a_certificate_fails_before_contacting_kafka(
     monkeypatch.setenv("LISTENER_SSL_PEM_CERT", str(tmp_path / "missing.pem"))
     assert command(monkeypatch, *gateway) == 1
     assert f"{tmp_path}/missing.pem cannot be read (No such file" in capsys.readouterr().err
-
-
-@pytest.mark.integration
-def test_topics(kafka: LiveKafka, unique: Callable[[str], str]) -> None:
-    prefix = unique("cli")
-    shared = ["--kafka", kafka.bootstrap, "--topic-prefix", prefix]
-    assert run(app, ["topics", "check", *shared, "--node", "gw1"]).exit_code == 1
-    assert run(app, ["topics", "create", *shared, "--node", "gw1", "--partitions", "3"]).exit_code == 0
-    assert run(app, ["topics", "create", *shared, "--node", "gw1", "--partitions", "3"]).exit_code == 0
-    assert run(app, ["topics", "check", *shared, "--node", "gw1", "--partitions", "3"]).exit_code == 0
-    differs = run(app, ["topics", "check", *shared, "--partitions", "4"])
-    assert differs.exit_code == 1
-    assert "partitions" in differs.output
-    described = run(app, ["topics", "describe", *shared])
-    assert described.exit_code == 0
-    assert KafkaTopics(prefix).downlink("gw1") in described.output

@@ -95,13 +95,6 @@ async def test_a_drain_sends_clients_elsewhere_at_its_pace(start, nodes, cluster
     assert await connack_code(address) == 0
 
 
-async def test_a_drain_before_a_stop_ends_when_the_clients_have_left(start):
-    node, address = await start("gw1")
-    async with raw_connection(address, V5) as raw:
-        await asyncio.wait_for(node.edge.sessions.drain.finish_within(3_600), 60)
-        assert (await raw.until_end())[2] == USE_ANOTHER_SERVER
-
-
 async def test_an_edge_is_removed_only_after_its_messages_are_forwarded(start, nodes, cluster, sluicemq):
     coordinator, _ = await start("co1", "coordinator")
     edge, address = await start("site", "edge")

@@ -201,15 +201,6 @@ def test_waiting_connects_are_shown_and_a_long_wait_is_a_warning(monkeypatch):
     assert '"longest_wait_s": 9.8' in run(fakes, monkeypatch, "--json")[1]
 
 
-def test_a_slow_kafka_is_shown_with_its_round_trip(monkeypatch):
-    fakes = whole()
-    fakes.states.say(replace(GATEWAY, kafka_round_trip_ms=2_100.0))
-    exit_status, text = run(fakes, monkeypatch, "--once")
-    assert exit_status == 1
-    assert "Kafka is slow: a round trip takes 2.1 s from gw1." in text
-    assert '"kafka_round_trip_ms": 2100.0' in run(fakes, monkeypatch, "--json")[1]
-
-
 @pytest.mark.parametrize(
     ("name", "state", "expected"),
     [

@@ -106,11 +106,13 @@ def test_topics_of_an_edge(sluicemq, administration, names, where):
     assert "add --node" in sluicemq(f"topics create {where} --role edge").err
     edge, uplink = f"{where} --node site1 --role edge", names.uplink("site1")
     administration.create([*names.shared(), KafkaTopic(uplink, 1)])
-    assert names.events("site1") in sluicemq(f"topics check {edge}").out
+    incomplete = sluicemq(f"topics check {edge}")
+    assert (incomplete.status, names.events("site1") in incomplete.out) == (1, True)
     assert uplink in sluicemq.works(f"topics repair {where}").out
     wait_for_setting(administration, uplink, "max.message.bytes", str(3 << 20))
     sluicemq.works(f"topics create {edge}")
     sluicemq.works(f"topics check {edge}")
+    assert uplink in sluicemq.works(f"topics describe {where}").out
 
 
 def test_another_partition_count_names_a_remedy_that_works(sluicemq, where):

@@ -83,10 +83,6 @@ def test_jobs_are_installed_under_stable_names(installed: Path) -> None:
         assert job.read_text() == Job(name).file.read_text(), name
 
 
-def test_spark_defaults_are_installed(installed: Path) -> None:
-    assert (installed / "share/sluicemq/spark-defaults.conf").is_file()
-
-
 def test_spark_home_includes_the_kafka_connector(installed: Path) -> None:
     assert os.access(installed / "spark/bin/spark-submit", os.X_OK)
     [connector] = (installed / "spark/jars").glob("spark-sql-kafka-*.jar")

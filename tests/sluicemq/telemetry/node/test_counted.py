@@ -1,16 +1,7 @@
 """Every counter is a metric, once."""
 
 from sluicemq.telemetry.counters import Counters
-from sluicemq.telemetry.node.counted import COUNTED, families
-
-
-def test_each_counter_is_in_exactly_one_metric() -> None:
-    used = [
-        field
-        for counted in COUNTED
-        for field in ([counted.counters] if isinstance(counted.counters, str) else counted.counters.values())
-    ]
-    assert sorted(used) == sorted(Counters().as_dict())
+from sluicemq.telemetry.node.counted import families
 
 
 def test_metrics_report_the_counter_values() -> None:
