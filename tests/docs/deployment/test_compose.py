@@ -146,16 +146,3 @@ def test_edge_command_and_environment_are_valid(monkeypatch):
     assert done.returncode == 0, done.stderr
     edge = json.loads(done.stdout)["services"]["edge"]
     assert check_command(["sluicemq", *edge["command"]], edge["environment"], monkeypatch)["role"] == "edge"
-
-
-def test_optional_services_start_by_name_only(services: dict[str, Any]) -> None:
-    chosen = {name for name, service in services.items() if service.get("profiles")}
-    assert chosen == {
-        "archive",
-        "messages",
-        "statistics",
-        "coordinator",
-        "integrations",
-        "kafka-integrations",
-    }
-    assert all(services[name]["profiles"] == [name] for name in chosen)

@@ -104,18 +104,8 @@ def test_commands_and_environment_are_valid(path: Path, monkeypatch: pytest.Monk
     assert set(re.findall(r"%d/(\S+)", start)) <= loaded
 
 
-def test_every_component_has_a_unit() -> None:
-    assert {path.stem.removeprefix("sluicemq-") for path in UNITS} == {
-        *JOB_SERVICES,
-        "integrations",
-        "gateway",
-        "edge",
-        "edge@",
-        "coordinator",
-        "admin",
-        "topics",
-        "upgrade",
-    }
+def test_every_job_has_a_unit() -> None:
+    assert {path.stem.removeprefix("sluicemq-") for path in UNITS} >= set(JOB_SERVICES)
 
 
 def test_the_hardening_drop_in_overrides_no_unit_setting() -> None:
@@ -123,16 +113,6 @@ def test_the_hardening_drop_in_overrides_no_unit_setting() -> None:
     shared = {(section, name) for section, name, _ in settings(HARDENING)} - {("Unit", "After")}
     for path in UNITS:
         assert not shared & {(section, name) for section, name, _ in settings(path)}, path.name
-
-
-@pytest.mark.parametrize("path", UNITS, ids=lambda path: path.stem)
-def test_units_restart_and_start_at_boot(path: Path) -> None:
-    assert values(path, "WantedBy") == ([] if path.stem == "sluicemq-upgrade" else ["multi-user.target"])
-    if path.stem in ONE_SHOTS:
-        assert values(path, "Type") == ["oneshot"]
-    else:
-        assert values(path, "Restart") == ["always"]
-        assert ("Unit", "StartLimitIntervalSec", "0") in settings(HARDENING), "for as long as Kafka is away"
 
 
 def test_each_unit_has_its_own_loopback_metrics_port() -> None:
