@@ -4,7 +4,6 @@ These checks run offline; `make audit` looks for known vulnerabilities.
 """
 
 import ast
-import configparser
 import sys
 from importlib.metadata import packages_distributions, version
 from pathlib import Path
@@ -13,48 +12,15 @@ import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
+from admin.stack import wheel
+from tests.packaging.dependencies import declared
+
 pytestmark = pytest.mark.integration
 
-ROOT = Path(__file__).parents[2]
-ROOMS = (
-    "edge",
-    "coordinator",
-    "routing",
-    "sinks",
-    "sluicemq",
-    "admin",
-)
-"""The runtime packages; bench and tests may import more."""
+RUNTIME_EXTRAS = {"spark", "embedded", "postgresql", "mysql", "msk", "admin"}
+RUNTIME = list(map(Requirement, sorted(declared(RUNTIME_EXTRAS))))
+ALL = list(map(Requirement, sorted(declared(set(wheel.settings()["options.extras_require"])))))
 _UPPER, _LOWER = {"<", "<=", "=="}, {">=", "=="}
-
-
-def _setup() -> configparser.ConfigParser:
-    setup = configparser.ConfigParser()
-    setup.read(ROOT / "setup.cfg")
-    return setup
-
-
-def _requirements(text: str) -> list[Requirement]:
-    lines = [line.strip() for line in text.splitlines()]
-    return [Requirement(line) for line in lines if line and not line.startswith("#")]
-
-
-def _runtime() -> list[Requirement]:
-    setup = _setup()
-    extras = setup["options.extras_require"]
-    texts = (
-        setup["options"]["install_requires"],
-        *(extras[name] for name in ("spark", "embedded", "postgresql", "mysql", "msk", "admin")),
-    )
-    return _requirements("\n".join(texts))
-
-
-def _all() -> list[Requirement]:
-    return _runtime() + [
-        requirement
-        for text in _setup()["options.extras_require"].values()
-        for requirement in _requirements(text)
-    ]
 
 
 def _imported(file: Path) -> set[str]:
@@ -68,7 +34,7 @@ def _imported(file: Path) -> set[str]:
     return found
 
 
-@pytest.mark.parametrize("requirement", _runtime(), ids=lambda requirement: requirement.name)
+@pytest.mark.parametrize("requirement", RUNTIME, ids=lambda requirement: requirement.name)
 def test_requirements_have_lower_and_upper_bounds(requirement: Requirement) -> None:
     """Older versions are untested, and newer ones may change behaviour or owner."""
     operators = {specifier.operator for specifier in requirement.specifier}
@@ -76,7 +42,7 @@ def test_requirements_have_lower_and_upper_bounds(requirement: Requirement) -> N
     assert operators & _UPPER
 
 
-@pytest.mark.parametrize("requirement", _all(), ids=str)
+@pytest.mark.parametrize("requirement", ALL, ids=str)
 def test_requirements_are_installed_and_have_no_url(requirement: Requirement) -> None:
     assert requirement.url is None
     assert version(requirement.name) in requirement.specifier
@@ -84,13 +50,14 @@ def test_requirements_are_installed_and_have_no_url(requirement: Requirement) ->
 
 def test_every_import_is_a_declared_dependency() -> None:
     """A transitive dependency may disappear with any upgrade."""
-    asked = {canonicalize_name(requirement.name) for requirement in _runtime()}
+    asked = {canonicalize_name(requirement.name) for requirement in RUNTIME}
     owners = packages_distributions()
     unasked: dict[str, str] = {}
-    for room in ROOMS:
-        for file in (ROOT / room).rglob("*.py"):
-            for name in _imported(file) - set(ROOMS) - sys.stdlib_module_names:
+    packages = wheel.packages()
+    for package in packages:
+        for file in (wheel.SOURCE / package).rglob("*.py"):
+            for name in _imported(file) - set(packages) - sys.stdlib_module_names:
                 if not {canonicalize_name(owner) for owner in owners.get(name, [])} & asked:
-                    unasked[name] = str(file.relative_to(ROOT))
+                    unasked[name] = str(file.relative_to(wheel.SOURCE))
     # The demo reports its missing extra itself; py4j comes with Spark, whose version is pinned.
     assert unasked.keys() <= {"vega_datasets", "py4j"}, unasked

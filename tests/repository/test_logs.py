@@ -2,19 +2,11 @@
 
 import ast
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).parents[2]
-ROOMS = (
-    "coordinator",
-    "edge",
-    "routing",
-    "sinks",
-    "admin",
-    "sluicemq",
-)
+from admin.stack.wheel import SOURCE, packages
+
 _LEVELS = {"debug", "info", "warning", "error", "exception", "critical", "log"}
 _SECRET = {
     "payload",
@@ -53,11 +45,11 @@ def test_the_scanner_finds_logged_names() -> None:
 
 
 @pytest.mark.integration
-@pytest.mark.parametrize("room", ROOMS)
-def test_no_payload_password_or_token_is_logged(room: str) -> None:
+@pytest.mark.parametrize("package", packages())
+def test_no_payload_password_or_token_is_logged(package: str) -> None:
     found = [
-        (str(file.relative_to(ROOT)), line, name)
-        for file in (ROOT / room).rglob("*.py")
+        (str(file.relative_to(SOURCE)), line, name)
+        for file in (SOURCE / package).rglob("*.py")
         for line, name in logged(ast.parse(file.read_text("utf-8")))
         if name in _SECRET
     ]

@@ -8,7 +8,6 @@ from typer.testing import CliRunner
 
 from admin.cli.main import app
 from admin.stack.kafka import KafkaBroker
-from tests.admin.cli.test_main import command
 
 
 def pages(group, *words):
@@ -47,20 +46,22 @@ def test_entries_are_grouped_by_task(words, heading, entry):
 
 @pytest.mark.integration
 @pytest.mark.parametrize("flag", ["--port", "--ws-port", "--kafka-port", "--admin-port"])
-def test_a_port_in_use_names_its_flag(flag, tmp_path, monkeypatch, capsys):
+def test_a_port_in_use_names_its_flag(sluicemq, flag, tmp_path, monkeypatch):
     monkeypatch.setattr("signal.signal", lambda *_: None)
     with socket.create_server(("127.0.0.1", 0)) as taken:
         flags = ["--port=0", "--ws-port=0", f"{flag}={taken.getsockname()[1]}"]
-        assert command(monkeypatch, "up", f"--data={tmp_path}", *flags) == 2
-    assert f"give another {flag}." in capsys.readouterr().err
+        result = sluicemq.without_database()(f"up --data={tmp_path}", *flags)
+    assert (result.status, f"give another {flag}." in result.err) == (2, True)
 
 
 @pytest.mark.integration
-def test_a_missing_address_names_that_of_the_stack_in_this_folder(tmp_path, monkeypatch, capsys):
+def test_a_missing_address_names_that_of_the_stack_in_this_folder(sluicemq, tmp_path, monkeypatch):
     def errors():
-        assert command(monkeypatch, "status") == command(monkeypatch, "users", "add", "ann") == 2
-        return capsys.readouterr().err
+        status, add = sluicemq("status"), sluicemq("users add ann")
+        assert status.status == add.status == 2
+        return status.err + add.err
 
+    sluicemq.without_database()
     monkeypatch.chdir(tmp_path)
     assert "./data" not in errors()
     KafkaBroker(tmp_path / "data" / "kafka", 4321, 4322).prepare()
@@ -71,6 +72,5 @@ def test_a_missing_address_names_that_of_the_stack_in_this_folder(tmp_path, monk
 
 
 @pytest.mark.parametrize("port", ["PORT", "", "70000"])
-def test_an_invalid_kafka_port_is_rejected_at_once(port, monkeypatch, capsys):
-    assert command(monkeypatch, "status", "--kafka", f"127.0.0.1:{port}") == 2
-    assert "has no valid port" in capsys.readouterr().err
+def test_an_invalid_kafka_port_is_rejected_at_once(sluicemq, port):
+    assert "has no valid port" in sluicemq.fails(f"status --kafka 127.0.0.1:{port}", status=2)

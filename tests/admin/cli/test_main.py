@@ -9,20 +9,11 @@ import pytest
 from typer.testing import CliRunner
 
 from admin.cli.addresses import parse_address
-from admin.cli.main import app, main
+from admin.cli.main import app
 from admin.errors import UsageError
 from edge.gateway.settings.config import GatewayConfig
 
 run = CliRunner().invoke
-
-
-def command(monkeypatch: pytest.MonkeyPatch, *arguments: str) -> int:
-    """Run the command as its script does; return its exit status."""
-    monkeypatch.setattr(sys, "argv", ["sluicemq", *arguments])
-    with pytest.raises(SystemExit) as ended:
-        main()
-    code = ended.value.code
-    return code if isinstance(code, int) else 0
 
 
 def test_version() -> None:
@@ -47,23 +38,15 @@ def test_an_invalid_address_is_rejected(text: str) -> None:
         parse_address(text)
 
 
-def test_up_on_a_port_in_use(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_up_on_a_port_in_use(sluicemq, tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
-        port = str(server.getsockname()[1])
-        assert command(monkeypatch, "up", "--port", port, "--gateways", "1", "--data", str(tmp_path)) == 2
-    shown = capsys.readouterr()
-    assert shown.out == ""
-    assert shown.err.startswith(f"sluicemq: Port {port} on 127.0.0.1 is in use")
-    assert shown.err.count("\n") == 1
+        port = server.getsockname()[1]
+        error = sluicemq.fails(f"up --port {port} --gateways 1 --data {tmp_path}", status=2)
+    assert error.startswith(f"sluicemq: Port {port} on 127.0.0.1 is in use")
 
 
-def test_gateway_rejects_an_invalid_node_id(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    assert command(monkeypatch, "gateway", "--node", "a b", "--kafka", "127.0.0.1:1") == 2
-    assert "node id 'a b'" in capsys.readouterr().err
+def test_gateway_rejects_an_invalid_node_id(sluicemq) -> None:
+    assert "node id 'a b'" in sluicemq.fails("gateway --kafka 127.0.0.1:1 --node", "a b", status=2)
 
 
 def test_the_help_loads_no_large_library() -> None:
@@ -74,14 +57,14 @@ def test_the_help_loads_no_large_library() -> None:
     assert loaded & {"typer", "sqlalchemy", "kafka", "pydantic", "httpx"} == {"typer"}
 
 
-def test_gateway_uses_the_listen_options(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_gateway_uses_the_listen_options(sluicemq, monkeypatch: pytest.MonkeyPatch) -> None:
     given: list[GatewayConfig] = []
     monkeypatch.setattr("admin.cli.gateway.run", given.append)
     monkeypatch.setenv("LISTENER_TCP_ENABLED", "false")
-    gateway = ["gateway", "--node", "gw1", "--kafka", "127.0.0.1:1"]
+    gateway = "gateway --node gw1 --kafka 127.0.0.1:1"
     monkeypatch.setattr("edge.gateway.settings.config.GatewayConfig.load_certificates", lambda _: {})
-    assert command(monkeypatch, *gateway, "--listen-tls", "127.0.0.2:1", "--listen-wss", "[::1]:2") == 0
-    assert command(monkeypatch, *gateway, "--listen", "127.0.0.3:3", "--listen-ws", "127.0.0.4:4") == 0
+    sluicemq.works(f"{gateway} --listen-tls 127.0.0.2:1 --listen-wss [::1]:2")
+    sluicemq.works(f"{gateway} --listen 127.0.0.3:3 --listen-ws 127.0.0.4:4")
     secure, plain = given
     assert (secure.tcp_enabled, secure.tls_enabled, secure.ws_enabled, secure.wss_enabled) == (0, 1, 0, 1)
     assert (secure.tls_host, secure.tls_port, secure.wss_host, secure.wss_port) == ("127.0.0.2", 1, "::1", 2)
@@ -89,12 +72,8 @@ def test_gateway_uses_the_listen_options(monkeypatch: pytest.MonkeyPatch) -> Non
     assert (plain.host, plain.port, plain.ws_host, plain.ws_port) == ("127.0.0.3", 3, "127.0.0.4", 4)
 
 
-def test_gateway_without_a_certificate_fails_before_contacting_kafka(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
-) -> None:
-    gateway = ["gateway", "--node", "gw1", "--kafka", "127.0.0.1:1", "--listen-tls", "127.0.0.1:0"]
-    assert command(monkeypatch, *gateway) == 1
-    assert "name its file in LISTENER_SSL_PEM_CERT" in capsys.readouterr().err
+def test_gateway_without_a_certificate_fails_before_contacting_kafka(sluicemq, monkeypatch, tmp_path) -> None:
+    gateway = "gateway --node gw1 --kafka 127.0.0.1:1 --listen-tls 127.0.0.1:0"
+    assert "name its file in LISTENER_SSL_PEM_CERT" in sluicemq.fails(gateway, status=1)
     monkeypatch.setenv("LISTENER_SSL_PEM_CERT", str(tmp_path / "missing.pem"))
-    assert command(monkeypatch, *gateway) == 1
-    assert f"{tmp_path}/missing.pem cannot be read (No such file" in capsys.readouterr().err
+    assert f"{tmp_path}/missing.pem cannot be read (No such file" in sluicemq.fails(gateway, status=1)

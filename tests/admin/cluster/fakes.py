@@ -29,8 +29,9 @@ from sluicemq.contracts.state_record import (
 )
 from sluicemq.contracts.topic_overrides import TopicOverrides
 from sluicemq.kafka_io.offsets import Partition
+from tests.sluicemq.clock import Clock
 
-NOW = 1_700_000_000.0
+NOW = Clock.now
 GATEWAY = GatewayState(
     "gw1", round(1000 * NOW), 5.0, "b1", 1, "0.1", listeners={"tcp": "127.0.0.1:1883"}, connections=2,
     subscriptions=3, messages=Rates(10.0, 20.0, 0.5),
@@ -53,16 +54,6 @@ WEBHOOK = IntegrationState(
     "alarms", "h1", "webhook", round(1000 * NOW), 5.0, 1, "running", target="https://alarms.example.com", backlog=1200,
     forwarded=70, dead_letters=2, dropped=3, last_error="HTTP 503 <b>[red]busy", last_error_at_ms=round(1000 * NOW),
 )  # fmt: skip
-
-
-class Clock:
-    """A clock that the test advances."""
-
-    def __init__(self) -> None:
-        self.now = NOW
-
-    def __call__(self) -> float:
-        return self.now
 
 
 class FakeStates:

@@ -13,7 +13,8 @@ from sluicemq.contracts import state_record
 from sluicemq.contracts.session_census import Census
 from sluicemq.contracts.state_record import Authentication, Latency, RouterSeen, unresponsive_after
 from sluicemq.kafka_io.batches import Batch
-from tests.admin.cluster.fakes import COORDINATOR, EDGE, GATEWAY, NOW, ROUTER, Clock, FakeParts
+from tests.admin.cluster.fakes import COORDINATOR, EDGE, GATEWAY, NOW, ROUTER, FakeParts
+from tests.sluicemq.clock import Clock
 
 
 def lives(view: StateView) -> dict[str, str]:

@@ -77,11 +77,7 @@ def of_kind(kind: str) -> list[Any]:
     return [resource for resource in resources() if resource["kind"] == kind]
 
 
-def pods() -> list[Pod]:
-    return list(_pods())
-
-
-def _pods() -> Iterator[Pod]:
+def pods() -> Iterator[Pod]:
     for resource in resources():
         made = resource if resource["kind"] == "Pod" else resource.get("spec", {}).get("template")
         if made is not None:
@@ -91,6 +87,10 @@ def _pods() -> Iterator[Pod]:
 
 def pod(name: str) -> Pod:
     return next(found for found in pods() if found.name == name)
+
+
+def spec_of(name):
+    return next(resource["spec"] for resource in resources() if nameof(resource) == name)
 
 
 def secret_named(name):
@@ -160,7 +160,7 @@ def test_every_component_has_a_workload() -> None:
     assert {"StatefulSet-gw", "Deployment-admin", "Job-topics"} <= {found.name for found in started()}
 
 
-@pytest.mark.parametrize("found", pods(), ids=lambda found: found.name)
+@pytest.mark.parametrize("found", list(pods()), ids=lambda found: found.name)
 def test_pods_meet_the_restricted_security_standard(found: Pod) -> None:
     """The namespace enforces the `restricted` Pod Security Standard."""
     assert found.spec["securityContext"]["runAsNonRoot"]
@@ -178,12 +178,8 @@ def test_mounted_volumes_exist() -> None:
     maps = {generator["name"] for generator in KUSTOMIZATION["configMapGenerator"]}
     for found in pods():
         volumes = {volume["name"]: volume for volume in found.spec.get("volumes", [])}
-        [own] = (
-            [resource for resource in resources() if nameof(resource) == found.name]
-            if found.name != "Pod-template"
-            else [{}]
-        )
-        made = {claim["metadata"]["name"] for claim in own.get("spec", {}).get("volumeClaimTemplates", [])}
+        claimed = spec_of(found.name).get("volumeClaimTemplates", [])
+        made = {claim["metadata"]["name"] for claim in claimed}
         assert {mount["name"] for mount in found.container.get("volumeMounts", [])} == volumes.keys() | made
         for volume in volumes.values():
             if "persistentVolumeClaim" in volume:
@@ -245,10 +241,10 @@ def test_selectors_match_pods() -> None:
 
 
 def test_the_driver_service_excludes_executors() -> None:
-    [service] = [service for service in of_kind("Service") if service["metadata"]["name"] == "router"]
+    service = spec_of("Service-router")
     [template] = [pod for pod in of_kind("Pod") if pod["spec"]["containers"][0]["name"] == EXECUTOR]
-    assert not service["spec"]["selector"].items() <= template["metadata"]["labels"].items()
-    ports = {port["name"]: str(port["port"]) for port in service["spec"]["ports"]}
+    assert not service["selector"].items() <= template["metadata"]["labels"].items()
+    ports = {port["name"]: str(port["port"]) for port in service["ports"]}
     settings = submit_settings()
     assert settings["spark.driver.host"] == "$(POD_NAME).router.sluicemq.svc"
     assert settings["spark.kubernetes.executor.useDriverPodIP"] == "false"
@@ -259,14 +255,11 @@ def test_the_driver_service_excludes_executors() -> None:
 
 
 def test_integration_workers_may_reach_the_gateways_and_kafka(monkeypatch):
-    specs, worker = (
-        {nameof(resource): resource.get("spec") for resource in resources()},
-        pod("StatefulSet-integrations"),
-    )
+    worker = pod("StatefulSet-integrations")
     options = check_command(worker.container["command"], environment_of(worker), monkeypatch)
     [gateways] = map(BrokerUrl.parse, options["broker"])
-    assert gateways.port in [port["port"] for port in specs[f"Service-{gateways.host}"]["ports"]]
-    policy = specs["NetworkPolicy-integrations"]
+    assert gateways.port in [port["port"] for port in spec_of(f"Service-{gateways.host}")["ports"]]
+    policy = spec_of("NetworkPolicy-integrations")
     assert policy["podSelector"]["matchLabels"] == worker.labels
     allowed = {port["port"] for rule in policy["egress"] for port in rule["ports"]}
     assert allowed >= {53, gateways.port, int(options["kafka"].rpartition(":")[2])}
@@ -274,7 +267,7 @@ def test_integration_workers_may_reach_the_gateways_and_kafka(monkeypatch):
 
 def test_one_kafka_job_runs_with_a_durable_checkpoint(monkeypatch):
     job = pod("StatefulSet-kafka-integrations")
-    [spec] = [resource["spec"] for resource in resources() if nameof(resource) == job.name]
+    spec = spec_of(job.name)
     options = check_command(job.container["command"], environment_of(job), monkeypatch)
     mounts = {mount["name"]: mount["mountPath"] for mount in job.container["volumeMounts"]}
     [claim] = spec["volumeClaimTemplates"]
@@ -343,10 +336,9 @@ def test_executors_listen_where_they_are_probed():
 
 
 def test_the_budget_and_the_anti_affinity_cover_executors():
-    specs = {nameof(resource): resource.get("spec") for resource in resources()}
-    budget = specs["PodDisruptionBudget-router"]
+    budget = spec_of("PodDisruptionBudget-router")
     pods_per_router = 1 + int(submit_settings()["spark.executor.instances"])
-    assert budget["minAvailable"] == specs["StatefulSet-router"]["replicas"] * pods_per_router - 1
+    assert budget["minAvailable"] == spec_of("StatefulSet-router")["replicas"] * pods_per_router - 1
     for found in (found for found in pods() if found.labels["app"] == "router"):
         [rule] = found.spec["affinity"]["podAntiAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"]
         assert rule["podAffinityTerm"]["labelSelector"] == budget["selector"]

@@ -17,12 +17,8 @@ def inbound(mqtt_topic, name="in", topic="readings", more=""):
 
 
 @pytest.fixture
-def read(tmp_path):
-    def read(text):
-        (tmp_path / "i.toml").write_text(text)
-        return read_integrations(tmp_path / "i.toml")
-
-    return read
+def read(toml):
+    return lambda text: read_integrations(toml(text))
 
 
 @pytest.mark.parametrize(
