@@ -38,7 +38,6 @@ def test_it_serves_until_stopped(environment: dict[str, str]) -> None:
         command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
     ) as process:
         try:
-            assert process.stdout is not None
             mark, _, where = process.stdout.readline().partition(" ")
             assert mark == LISTENING
             url = json.loads(where)["http"]

@@ -32,8 +32,7 @@ WAY = [
 
 
 def shown(view: TraceView) -> str:
-    console = Console(width=200, record=True, file=None, quiet=True)
-    console.quiet = False
+    console = Console(width=200)
     with console.capture() as captured:
         console.print(view.render("Trace"))
     return captured.get()

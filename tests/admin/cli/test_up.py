@@ -72,7 +72,6 @@ def running_up(data: Path, port: int, mark: str) -> Iterator[tuple[subprocess.Po
     environment = {**os.environ, MARK: mark}
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=environment) as process:
         try:
-            assert process.stdout is not None
             line = process.stdout.readline()
             assert line.startswith("READY "), line
             yield process, json.loads(line.removeprefix("READY "))

@@ -120,7 +120,6 @@ def test_records_reach_the_view_and_malformed_ones_are_skipped(harness: Harness)
     assert harness.sees(lambda: view.sessions.get("id") and view.retained.get("r"))
     with view.reading():
         held = view.retained.get("r")
-    assert held is not None
     whole = harness.cluster.payloads.read("r", held.place)
     assert (whole.payload, whole.properties.content_type) == (b"kept", "text")
 

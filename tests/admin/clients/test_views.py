@@ -72,7 +72,6 @@ def test_the_last_record_of_a_session_wins() -> None:
     view.take(session_record.session_key("id"), session_record.encode(AWAY))
     assert view.connected == 0
     found = view.get("id")
-    assert found is not None
     assert (found.state, found.ended_at_ms, found.sent) == (
         OFFLINE,
         9,
@@ -118,7 +117,6 @@ def test_will_and_progress_are_tracked_per_session() -> None:
         headers = session_record.headers_of(will)
         view.take(session_record.will_key("id", connection), session_record.encode(will), headers)
     found = view.will("id")
-    assert found is not None
     assert (found.will.topic, found.will.payload) == ("c1", b"4")
     view.take(session_record.will_key("id", "c1"), None)
     view.take(session_record.progress_key("id"), None)
@@ -185,7 +183,6 @@ def test_the_newest_publish_wins_in_any_record_order() -> None:
     retain(view, 7, b"newer")
     retain(view, 3, b"old")
     found = view.get("t")
-    assert found is not None
     assert (found.place.size, found.place.offset) == (5, 93)
     retain(view, 9, b"")
     retain(view, 7, b"newer")
@@ -198,7 +195,6 @@ def test_expiry() -> None:
     retain(view, 1, b"1", expiry=60)
     view.expire(60_999)
     found = view.get("t")
-    assert found is not None
     assert found.expires_at_ms == 61_000
     view.expire(61_000)
     assert (view.get("t"), len(view)) == (None, 0)

@@ -45,7 +45,6 @@ def console(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
     database = open_database(url)
     with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, text=True) as process:
         try:
-            assert process.stdout is not None
             mark, _, where = process.stdout.readline().partition(" ")
             assert mark == LISTENING
             yield Console(json.loads(where)["http"], database)

@@ -18,7 +18,6 @@ def rendered(*verdicts: SubscriptionResult, acknowledged: int = 1000) -> str:
     outcome = Outcome(list(verdicts), 1000, acknowledged, 5.0)
     console.print(closing_table(outcome))
     console.print(closing_line(outcome))
-    assert isinstance(console.file, io.StringIO)
     return console.file.getvalue()
 
 
@@ -65,7 +64,6 @@ def test_progress_in_a_pipe_is_a_few_lines() -> None:
     with shown_progress(console, 100, 300) as notify:
         for number in range(1, 101):
             notify(number, number, 3 * number)
-    assert isinstance(console.file, io.StringIO)
     assert console.file.getvalue().count("\n") == 5
 
 
@@ -73,5 +71,4 @@ def test_progress_in_a_terminal() -> None:
     console = Console(file=io.StringIO(), width=120, force_terminal=True)
     with shown_progress(console, 100, 300) as notify:
         notify(50, 40, 110)
-    assert isinstance(console.file, io.StringIO)
     assert "110/300" in console.file.getvalue()

@@ -23,7 +23,6 @@ def test_a_second_stack_on_a_folder_is_rejected(tmp_path: Path) -> None:
     folder = tmp_path / "new" / "data"
     command = [sys.executable, "-c", HOLD, str(folder)]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as holder:
-        assert holder.stdout is not None
         assert holder.stdout.readline() == "held\n"
         with (
             pytest.raises(AdminError, match=rf"already runs on {folder} \(process {holder.pid}\)"),

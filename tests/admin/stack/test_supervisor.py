@@ -151,7 +151,6 @@ print(supervisor.reaper_pid, supervisor.pid("a"), supervisor.pid("b"), flush=Tru
 signal.pause()
 """
     with subprocess.Popen([sys.executable, "-c", code], stdout=subprocess.PIPE, text=True) as parent:
-        assert parent.stdout is not None
         pids = [int(pid) for pid in parent.stdout.readline().split()]
         parent.kill()
     wait_until_gone(pids, 20)

@@ -104,5 +104,4 @@ def test_a_check_that_raises_fails() -> None:
         raise ZeroDivisionError("by zero")
 
     failure = CachedCheck(check)()
-    assert failure is not None
     assert "ZeroDivisionError" in failure.reason
