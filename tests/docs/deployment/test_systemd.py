@@ -115,6 +115,16 @@ def test_the_hardening_drop_in_overrides_no_unit_setting() -> None:
         assert not shared & {(section, name) for section, name, _ in settings(path)}, path.name
 
 
+@pytest.mark.parametrize("path", UNITS, ids=lambda path: path.stem)
+def test_units_restart_and_start_at_boot(path: Path) -> None:
+    assert values(path, "WantedBy") == ([] if path.stem == "sluicemq-upgrade" else ["multi-user.target"])
+    if path.stem in ONE_SHOTS:
+        assert values(path, "Type") == ["oneshot"]
+    else:
+        assert values(path, "Restart") == ["always"]
+        assert ("Unit", "StartLimitIntervalSec", "0") in settings(HARDENING), "for as long as Kafka is away"
+
+
 def test_each_unit_has_its_own_loopback_metrics_port() -> None:
     parts = [path for path in UNITS if path.stem not in ONE_SHOTS]
     addresses = [environment_of(path)[LISTEN_VARIABLE] for path in parts]
