@@ -21,7 +21,7 @@ def password_settings(folder: Path, hashes: Mapping[str, str]) -> dict[str, str]
     ]
     url = f"sqlite:///{folder / 'identity.db'}"
     with closing(open_database(url)) as database:
-        StoredCredentials(database).put(users)
+        StoredCredentials(database).put_if_unchanged(users, {})
     return {"SLUICEMQ_DATABASE": url, "SLUICEMQ_AUTH_PROVIDERS": "basic"}
 
 

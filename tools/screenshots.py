@@ -77,9 +77,8 @@ def _add_identities(url: str) -> None:
     with closing(open_database(url)) as database:
         Users(database).add("admin", _PASSWORD)
         hashed = hash_password(_PASSWORD.encode())
-        StoredCredentials(database).put(
-            BasicCredentials(name=name, username=name, password_hash=hashed) for name in _USERS
-        )
+        for name in _USERS:
+            StoredCredentials(database).add(BasicCredentials(name=name, username=name, password_hash=hashed))
 
 
 async def _photograph_under_traffic(stack: Stack, folder: Path) -> None:

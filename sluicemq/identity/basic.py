@@ -11,8 +11,8 @@ from sluicemq.identity.verified_passwords import VerifiedPasswords
 class BasicLookup(Protocol):
     """The basic provider's database query."""
 
-    def basic(self, client_id: str, username: str | None) -> tuple[int, list[BasicCredentials]]:
-        """The revision, and the basic credentials for a client, the most specific first."""
+    def basic(self, client_id: str, username: str | None) -> list[BasicCredentials]:
+        """The basic credentials for a client, the most specific first."""
         ...
 
 
@@ -33,7 +33,7 @@ class BasicProvider:
         provider.
         """
         self._lookup = lookup
-        self._verified = verified if verified is not None else VerifiedPasswords()
+        self._verified = verified or VerifiedPasswords()
         self._hide_unknown = hide_unknown
 
     def authenticate(self, client_id: str, username: str | None, password: bytes | None) -> Answer:
@@ -53,7 +53,7 @@ class BasicProvider:
         Raises:
             DatabaseUnavailableError: The database is unavailable; the client must be rejected.
         """
-        _, candidates = self._lookup.basic(client_id, username)
+        candidates = self._lookup.basic(client_id, username)
         if not candidates:
             if self._hide_unknown and password is not None:
                 verify_dummy_hash(password)

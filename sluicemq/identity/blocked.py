@@ -49,8 +49,8 @@ class BlockedClients:
         self.put([block])
         return warnings
 
-    def put(self, blocks: Iterable[Block]) -> int:
-        """Store entries atomically, replacing those with the same subject, value and tenant; returns the number given.
+    def put(self, blocks: Iterable[Block]) -> None:
+        """Store entries atomically, replacing those with the same subject, value and tenant.
 
         Raises:
             InvalidError: An entry is invalid.
@@ -83,7 +83,6 @@ class BlockedClients:
             record_change(f"Blocked {_named(first[0])}", **asdict(first[0]))
         elif count:
             record_change(f"Stored {count:,} blocks", count=count, blocks=first)
-        return count
 
     def remove(self, block: Block) -> None:
         """Remove an entry; the reason and expiry of `block` are ignored.

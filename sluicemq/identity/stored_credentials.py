@@ -25,21 +25,15 @@ from sluicemq.identity.credentials_row import basic_key, columns, read, scram_ke
 from sluicemq.identity.database import BATCH_ROWS, Database, Group, delete_rows
 from sluicemq.identity.errors import EntryExistsError, EntryNotFoundError, InvalidError
 from sluicemq.identity.limits import Limits
-from sluicemq.identity.models import CredentialsRow, RevisionRow
+from sluicemq.identity.models import CredentialsRow
 from sluicemq.identity.mount_points import MountPoints
 from sluicemq.identity.mounted_rules import RulesOnMove, with_moved_rules
 from sluicemq.identity.passwords import with_password
 from sluicemq.identity.revisions import check_revision
 
 # Prebuilt and without the ORM: building the statement at each CONNECT would cost more than running it.
-_BASIC = (
-    select(RevisionRow.revision.label("of_all"), *CredentialsRow.__table__.columns)
-    .select_from(RevisionRow)
-    .outerjoin(
-        CredentialsRow,
-        CredentialsRow.lookup_key.in_([bindparam("both"), bindparam("client"), bindparam("user")]),
-    )
-    .where(RevisionRow.table_group == Group.CREDENTIALS.value)
+_BASIC = select(*CredentialsRow.__table__.columns).where(
+    CredentialsRow.lookup_key.in_([bindparam("both"), bindparam("client"), bindparam("user")])
 )
 
 
@@ -56,8 +50,8 @@ class StoredCredentials:
         """A counter that increases with every credentials change; one small query."""
         return self._database.revisions()[Group.CREDENTIALS]
 
-    def basic(self, client_id: str, username: str | None) -> tuple[int, list[BasicCredentials]]:
-        """The revision, and the basic credentials for a client, the most specific first.
+    def basic(self, client_id: str, username: str | None) -> list[BasicCredentials]:
+        """The basic credentials for a client, the most specific first.
 
         The order is: client id and user name, client id only, user name only.
         """
@@ -68,12 +62,9 @@ class StoredCredentials:
         ]
         with self._database.read_connection() as connection:
             rows = connection.execute(_BASIC, {"both": keys[0], "client": keys[1], "user": keys[2]}).all()
-        # With no match, the outer join returns one row that has only the revision.
-        found = {row.lookup_key: read(row) for row in rows if row.lookup_key is not None}
+        found = {row.lookup_key: read(row) for row in rows}
         ordered = [found[key] for key in keys if key in found]
-        return rows[0].of_all, [
-            credentials for credentials in ordered if isinstance(credentials, BasicCredentials)
-        ]
+        return [credentials for credentials in ordered if isinstance(credentials, BasicCredentials)]
 
     def x509(self) -> Sequence[X509Credentials]:
         """All X.509 credentials: exact names first, then patterns, each sorted by name."""
@@ -148,41 +139,9 @@ class StoredCredentials:
         """
         check_credentials(credentials)
         with self._changing() as (session, revision):
-            added = _insert(session, credentials, revision)
+            added = _store(session, CredentialsRow(), credentials, revision)
         _record_stored(None, added)
         return added
-
-    def put(self, many: Iterable[Credentials], *, allow_no_password: bool = False) -> tuple[int, int]:
-        """Add or replace credentials by name, atomically; returns (added, replaced).
-
-        Basic credentials without a password keep the stored one. If there is none, they would accept any password,
-        which requires `allow_no_password`.
-
-        Raises:
-            InvalidError: An entry is invalid.
-            EntryExistsError: An entry's client has credentials under another name.
-        """
-        ready = list(many)
-        for credentials in ready:
-            check_credentials(credentials)
-        changes = []
-        with self._changing() as (session, revision):
-            for credentials in ready:
-                row = session.scalars(_named(credentials.name)).one_or_none()
-                stored = None if row is None else read(row)
-                kept = _with_password_of(stored, credentials)
-                changes.append((stored, kept))
-                if not allow_no_password:
-                    _check_has_password(kept)
-                if row is None:
-                    _insert(session, kept, revision)
-                else:
-                    write(row, kept, revision)
-                    _flush(session, kept.name)
-        for before, after in changes:
-            _record_stored(before, after)
-        added = sum(before is None for before, _ in changes)
-        return added, len(ready) - added
 
     def save(
         self,
@@ -192,7 +151,10 @@ class StoredCredentials:
         allow_no_password: bool = False,
         read_revision: int | None = None,
     ) -> Credentials:
-        """Store what `change` makes of the credentials of this name, or of None. The password is as for `put`.
+        """Store what `change` makes of the credentials of this name, or of None.
+
+        Basic credentials without a password keep the stored one. If there is none, they would accept any password,
+        which requires `allow_no_password`.
 
         Raises:
             InvalidError: The result is invalid, or names no tenant although there are some.
@@ -210,11 +172,7 @@ class StoredCredentials:
             _check_tenant_is_named(session, saved)
             if not allow_no_password:
                 _check_has_password(saved)
-            row = row or CredentialsRow()
-            write(row, saved, revision)
-            session.add(row)
-            _flush(session, name)
-            saved = read(row)
+            saved = _store(session, row or CredentialsRow(), saved, revision)
         _record_stored(stored, saved)
         return saved
 
@@ -404,27 +362,22 @@ def _write_batch(
         session.connection().execute(insert(CredentialsRow), new)
 
 
-def _insert(session: Session, credentials: Credentials, revision: int) -> Credentials:
-    row = CredentialsRow()
-    write(row, credentials, revision)
-    session.add(row)
-    _flush(session, credentials.name)
-    return read(row)
-
-
 def _with_password_of(stored: Credentials | None, credentials: Credentials) -> Credentials:
     if isinstance(stored, BasicCredentials) and isinstance(credentials, BasicCredentials):
         return replace(credentials, password_hash=credentials.password_hash or stored.password_hash)
     return credentials
 
 
-def _flush(session: Session, name: str) -> None:
+def _store(session: Session, row: CredentialsRow, credentials: Credentials, revision: int) -> Credentials:
+    write(row, credentials, revision)
+    session.add(row)
     try:
         session.flush()
     except exc.IntegrityError:
         raise EntryExistsError(
-            f"{name!r} cannot be stored: credentials with that name or for the same client already exist"
+            f"{credentials.name!r} cannot be stored: credentials with that name or for the same client already exist"
         ) from None
+    return read(row)
 
 
 def _changed_meanwhile() -> EntryExistsError:

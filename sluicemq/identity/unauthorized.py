@@ -17,6 +17,7 @@ from sluicemq.identity.database import Database, delete_rows
 from sluicemq.identity.models import UnauthorizedRow
 
 TTL_SECONDS = 3 * 86_400
+"""Older rows are never listed, and `record` deletes them."""
 LIMIT = 10_000
 """Maximum number of rows."""
 LONGEST = 256
@@ -43,11 +44,8 @@ class UnauthorizedClients:
     Blocking: call it in a thread. Every method raises `DatabaseUnavailableError` if the database is unavailable.
     """
 
-    def __init__(self, database: Database, limit: int = LIMIT, ttl_seconds: float = TTL_SECONDS) -> None:
-        """`record` deletes rows beyond `limit` or older than `ttl_seconds`; expired rows are never listed."""
+    def __init__(self, database: Database) -> None:
         self._database = database
-        self._limit = limit
-        self._ttl_ms = int(ttl_seconds * 1000)
 
     def record(self, clients: Iterable[Unauthorized]) -> None:
         """Record rejections in one transaction. Batch them for about a second, since each call writes to disk."""
@@ -58,11 +56,11 @@ class UnauthorizedClients:
                 session.execute(_upsert(session, key, client))
             session.execute(delete(UnauthorizedRow).where(UnauthorizedRow.last_at < self._oldest()))
             count = session.scalars(select(func.count()).select_from(UnauthorizedRow)).one()
-            if count > self._limit:
+            if count > LIMIT:
                 oldest = (
                     select(UnauthorizedRow.client_key)
                     .order_by(UnauthorizedRow.last_at)
-                    .limit(count - self._limit)
+                    .limit(count - LIMIT)
                     .subquery()  # MySQL allows no LIMIT directly in an IN
                 )
                 delete_rows(
@@ -101,7 +99,7 @@ class UnauthorizedClients:
         return count
 
     def _oldest(self) -> int:
-        return self._database.now_ms() - self._ttl_ms
+        return self._database.now_ms() - TTL_SECONDS * 1000
 
 
 def _upsert(session: Session, key: str, client: Unauthorized) -> Any:

@@ -24,10 +24,6 @@ class VerifiedPasswords:
         self._verified = TTLCache[bytes, None](limit, ttl_seconds, clock)
         self._lock = Lock()
 
-    def __len__(self) -> int:
-        with self._lock:
-            return len(self._verified)
-
     def knows(self, password_hash: str, password: bytes) -> bool:
         """Whether this password was recently verified against this hash."""
         key = self._key(password_hash, password)

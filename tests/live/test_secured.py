@@ -215,7 +215,7 @@ async def test_a_mosquitto_deny_line_withholds_on_every_path(secured, connect, u
         stored = StoredCredentials(database)
         acl = "".join(f"user {name}\ntopic #\ntopic deny {root}/secret/#\n" for name in (device, application))
         import_mosquitto(stored, f"{device}:{hashed}\n{application}:{hashed}", acl)
-        stored.put([replace(stored.get(application), client_type=ClientType.APPLICATION)])
+        stored.save(application, lambda before: replace(before, client_type=ClientType.APPLICATION))
     publisher = await connect(secured.plain[0], V5, user_name="ann", password=PASSWORD.encode())
     secret = f"{root}/secret/a"
     allowed = sibling(secret, f"{root}/open")

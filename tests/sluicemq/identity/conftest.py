@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from sluicemq.identity.database import Database, open_database
+from sluicemq.identity.stored_credentials import StoredCredentials
 from tests.sluicemq.clock import Clock
 from tests.sluicemq.stores.servers import MARIADB, POSTGRESQL, StoreServer, running
 
@@ -40,6 +41,12 @@ def open_it(clock: Clock) -> Iterator[Callable[[str], Database]]:
 def database(identity_url: str, open_it: Callable[[str], Database]) -> Database:
     """An empty database."""
     return open_it(identity_url)
+
+
+@pytest.fixture
+def repository(database: Database) -> StoredCredentials:
+    """The credentials of `database`."""
+    return StoredCredentials(database)
 
 
 @pytest.fixture(scope="session", params=["sqlite", POSTGRESQL, MARIADB])

@@ -127,7 +127,9 @@ async def test_changes_apply_from_the_next_connect(
     chain: Chain, stored: StoredCredentials, fleet: Issued
 ) -> None:
     attempt = ConnectAttempt("c", certificates=fleet.issue("sensor-1").chain)
-    stored.put([X509Credentials(name="fleet", common_name="Fleet", rules=Rules(publish=()))])
+    stored.save(
+        "fleet", lambda _: X509Credentials(name="fleet", common_name="Fleet", rules=Rules(publish=()))
+    )
     answer = await chain.authenticate(attempt)
     assert isinstance(answer, Success)
     assert (answer.client_type, answer.rules) == (ClientType.DEVICE, Rules(publish=()))

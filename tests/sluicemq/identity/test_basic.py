@@ -136,7 +136,7 @@ async def test_the_settings_limit_the_cache(stored, checks, setting, count):
 def test_password_change_and_removal_apply_immediately(stored: StoredCredentials) -> None:
     provider = BasicProvider(stored)
     assert who(provider, "c", None, b"by-id") == "basic:by-id"
-    stored.put([BasicCredentials(name="by-id", client_id="c", password_hash=hash_password(b"another"))])
+    stored.set_password("by-id", "another")
     assert who(provider, "c", None, b"by-id") == "Failure"
     assert who(provider, "c", None, b"another") == "basic:by-id"
     stored.remove("by-id")
@@ -188,7 +188,6 @@ class TestVerifiedPasswords:
         assert verified.knows("h", b"p")
         clock.now += 1
         assert not verified.knows("h", b"p")
-        assert len(verified) == 0
 
     def test_hash_and_password_must_both_match(self) -> None:
         verified = VerifiedPasswords()
@@ -200,9 +199,7 @@ class TestVerifiedPasswords:
         verified = VerifiedPasswords(limit=3)
         for number in range(9):
             verified.add("h", b"%d" % number)
-        assert len(verified) == 3
-        assert verified.knows("h", b"8")
-        assert not verified.knows("h", b"5")
+        assert [number for number in range(9) if verified.knows("h", b"%d" % number)] == [6, 7, 8]
 
     def test_each_cache_has_its_own_secret(self) -> None:
         assert VerifiedPasswords()._key("h", b"p") != VerifiedPasswords()._key("h", b"p")

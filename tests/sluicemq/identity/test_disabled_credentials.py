@@ -42,7 +42,8 @@ DISABLED = [
 @pytest.fixture
 def stored(database):
     stored = StoredCredentials(database)
-    stored.put(DISABLED, allow_no_password=True)
+    for credentials in DISABLED:
+        stored.add(credentials)
     return stored
 
 

@@ -34,7 +34,7 @@ def test_no_way_of_storing_puts_one_inside_another_or_beside_its_twin(both):
         for change, *arguments in (
             (stored.add, fleet("new", nested)),
             (stored.confine, "d", nested, None),
-            (stored.put, [fleet("d", nested, password_hash="x")]),
+            (stored.save, "d", lambda _, nested=nested: fleet("d", nested, password_hash="x")),
             (stored.put_if_unchanged, [fleet("new", nested)], {}),
             (import_credentials, stored, f"Name,Username,Password,Mount point\nnew,new,pw,{nested}"),
         ):

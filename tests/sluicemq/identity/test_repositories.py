@@ -26,7 +26,7 @@ from sluicemq.identity.logins import Login, Logins
 from sluicemq.identity.roles import UserRole
 from sluicemq.identity.shared_subscriptions import SharedSubscription, SharedSubscriptions
 from sluicemq.identity.stored_credentials import StoredCredentials
-from sluicemq.identity.unauthorized import LONGEST, Unauthorized, UnauthorizedClients
+from sluicemq.identity.unauthorized import LONGEST, TTL_SECONDS, Unauthorized, UnauthorizedClients
 from sluicemq.identity.users import Users
 from tests.sluicemq.clock import Clock
 
@@ -56,7 +56,7 @@ def test_similar_names_are_distinct(both: Database, credentials: StoredCredentia
         credentials.add(BasicCredentials(name=name, client_id=name))
     for name in names:
         assert credentials.get(name).client_id == name
-        assert [found.name for found in credentials.basic(name, None)[1]] == [name]
+        assert [found.name for found in credentials.basic(name, None)] == [name]
     users = Users(both)
     users.add("ann", "password")
     assert users.authenticate("ANN", "password") is users.authenticate("ann ", "password") is None
@@ -85,7 +85,7 @@ class TestCredentials:
         credentials.add(ScramCredentials(name="scram", username="u", verifiers=VERIFIERS))
 
         def found(client_id: str, username: str | None) -> list[str]:
-            return [found.name for found in credentials.basic(client_id, username)[1]]
+            return [found.name for found in credentials.basic(client_id, username)]
 
         assert found("c", "u") == ["both", "c", "u"]
         assert found("c", None) == ["c"]
@@ -125,16 +125,13 @@ class TestCredentials:
         seen.append(credentials.revision())
         changed = credentials.change_rules({"a": lambda rules: Rules(("x",), rules.subscribe)})["a"]
         seen.append(credentials.revision())
-        credentials.put(
-            [BasicCredentials(name="a", client_id="d"), X509Credentials(name="x", common_name="cn")]
-        )
+        credentials.save("a", lambda _: BasicCredentials(name="a", client_id="d"))
         seen.append(credentials.revision())
         credentials.remove("a")
         seen.append(credentials.revision())
         assert seen == sorted(set(seen))
         assert (first.revision, changed.revision) == (seen[1], seen[2])
         assert changed.rules == Rules(("x",), None)
-        assert credentials.basic("d", None)[0] == seen[4]
 
     def test_a_failed_change_keeps_the_revision(self, credentials: StoredCredentials) -> None:
         credentials.add(X509Credentials(name="x", common_name="cn"))
@@ -148,21 +145,10 @@ class TestCredentials:
         with pytest.raises(InvalidError):
             credentials.change_rules({"x": lambda _: Rules(("(",))})
         with pytest.raises(InvalidError, match="no password"):
-            credentials.put(
-                [X509Credentials(name="y", common_name="y"), BasicCredentials(name="z", client_id="z")]
-            )
+            credentials.save("z", lambda _: BasicCredentials(name="z", client_id="z"))
         assert credentials.revision() == revision
         assert [found.name for found in credentials.list()] == ["x"]
         assert credentials.get("x").rules == Rules()
-
-    def test_put_keeps_a_password(self, credentials: StoredCredentials) -> None:
-        basic = BasicCredentials(name="a", client_id="c", password_hash=HASH)
-        assert credentials.put([basic]) == (1, 0)
-        assert credentials.put([replace(basic, client_id="d", password_hash=None)]) == (0, 1)
-        stored = credentials.get("a")
-        assert isinstance(stored, BasicCredentials)
-        assert (stored.client_id, stored.password_hash) == ("d", HASH)
-        assert credentials.put([BasicCredentials(name="b", client_id="b")], allow_no_password=True) == (1, 0)
 
     def test_ids_are_never_reused(self, credentials: StoredCredentials) -> None:
         first = credentials.add(X509Credentials(name="x", common_name="cn"))
@@ -183,7 +169,7 @@ class TestCredentials:
 
     def test_a_long_client_id(self, credentials: StoredCredentials) -> None:
         credentials.add(BasicCredentials(name="long", client_id="ü" * 30_000, password_hash=HASH))
-        assert credentials.basic("ü" * 30_000, None)[1][0].name == "long"
+        assert credentials.basic("ü" * 30_000, None)[0].name == "long"
 
 
 class TestUsers:
@@ -318,7 +304,7 @@ class TestBlocked:
         now = int(clock.now * 1000)
         by_id = Block(Subject.CLIENT_ID, "bad", reason="noise")
         by_pattern = Block(Subject.ADDRESS, r"10\..*", is_pattern=True, expires_at_ms=now + 1000)
-        assert blocked.put([by_id, by_pattern, Block(Subject.ADDRESS, "::ffff:192.0.2.7")]) == 3
+        blocked.put([by_id, by_pattern, Block(Subject.ADDRESS, "::ffff:192.0.2.7")])
         by_address = Block(Subject.ADDRESS, "192.0.2.7")
         assert blocked.list() == [by_pattern, by_address, by_id]
         blocked.put([replace(by_id, reason="more noise")])
@@ -352,12 +338,13 @@ class TestUnauthorized:
         assert not listed.remove("c")
         assert listed.clear() == 1
 
-    def test_size_is_bounded(self, both: Database, clock: Clock) -> None:
-        listed = UnauthorizedClients(both, limit=5, ttl_seconds=60)
+    def test_size_is_bounded(self, both: Database, clock: Clock, monkeypatch: pytest.MonkeyPatch) -> None:
+        monkeypatch.setattr("sluicemq.identity.unauthorized.LIMIT", 5)
+        listed = UnauthorizedClients(both)
         for number in range(20):
             listed.record([Unauthorized(f"{number}", "a", None, "r", int(clock.now * 1000) + number)])
         assert [block.client_id for block in listed.list()] == ["19", "18", "17", "16", "15"]
-        clock.now += 61
+        clock.now += TTL_SECONDS + 1
         assert listed.list() == []
         listed.record([Unauthorized("new", "a", None, "r", int(clock.now * 1000))])
         assert listed.clear() == 1

@@ -47,7 +47,7 @@ def test_a_foreign_placeholder_is_rejected_with_the_right_spelling(repository, m
     rules = Rules(subscribe=(f"{marker}private/{written}/a",))
     for store in (
         lambda: repository.add(X509Credentials(name="new", common_name="new", rules=rules)),
-        lambda: repository.put([replace(PUMP, rules=rules)]),
+        lambda: repository.save("pump", lambda _: replace(PUMP, rules=rules)),
         lambda: repository.change_rules({"pump": lambda _: rules}),
         lambda: import_rules(repository, f"Credentials,Action,Pattern\npump,publish,{rules.subscribe[0]}"),
         lambda: import_credentials(repository, f"Name,Sub auth rule patterns\npump,{rules.subscribe[0]}"),
@@ -112,7 +112,7 @@ def test_a_comma_in_a_cell_is_named_with_its_line(repository):
 def test_a_stored_mistake_is_named_but_prevents_nothing(repository, database):
     with database.changing(Group.CREDENTIALS) as (session, _):
         session.execute(update(CredentialsRow).values(publish_rules='["(?filter)a/%u", "b/%c"]'))
-    repository.put([repository.get("pump")])
+    repository.save("pump", lambda stored: stored)
     repository.change_rules({"pump": lambda rules: with_pattern(rules, Action.PUBLISH, "c")})
     exported = export_credentials(repository.list())
     repository.remove("pump")

@@ -11,29 +11,11 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from sluicemq.identity.answers import Failure, Success
 from sluicemq.identity.attempt import ConnectAttempt
-from sluicemq.identity.chain import Chain
-from sluicemq.identity.credentials import BasicCredentials, ScramCredentials, X509Credentials
 from sluicemq.identity.errors import InvalidError
 from sluicemq.identity.settings import load_settings
 from tests.sluicemq.identity.providers.tokens import signed
 
 SECRET = "a-secret-of-thirty-two-bytes-or-more"
-
-
-class Nothing:
-    """A database without credentials."""
-
-    def basic(self, client_id: str, username: str | None) -> tuple[int, list[BasicCredentials]]:  # noqa: ARG002
-        return 1, []
-
-    def x509(self) -> tuple[X509Credentials, ...]:
-        return ()
-
-    def revision(self) -> int:
-        return 1
-
-    def scram(self, username: str) -> ScramCredentials | None:  # noqa: ARG002
-        return None
 
 
 @pytest.fixture
@@ -58,18 +40,14 @@ def wrong(given: pytest.MonkeyPatch, **settings: str) -> str:
     return str(raised.value)
 
 
-def made() -> Chain:
-    return load_settings().chain(Nothing())
-
-
 async def test_by_default_no_provider_is_enabled(given: pytest.MonkeyPatch) -> None:
     configure(given, JWT_SECRET="short, which does not matter where it is not enabled")
-    assert made().is_open
+    assert load_settings().chain().is_open
 
 
-async def test_the_order_is_that_of_the_setting(given: pytest.MonkeyPatch) -> None:
+async def test_the_order_is_that_of_the_setting(given: pytest.MonkeyPatch, repository) -> None:
     configure(given, PROVIDERS="scram, jwt,x509 ,basic", JWT_SECRET=SECRET, SCRAM_SECRET=SECRET)
-    chain = made()
+    chain = load_settings().chain(repository)
     answer = await chain.authenticate(ConnectAttempt("c1"))
     assert isinstance(answer, Failure)
     assert [part.split(":")[0] for part in answer.reason.split("; ")] == ["scram", "jwt", "x509", "basic"]
@@ -77,7 +55,9 @@ async def test_the_order_is_that_of_the_setting(given: pytest.MonkeyPatch) -> No
     await chain.close()
 
 
-async def test_every_provider_can_be_configured(given: pytest.MonkeyPatch, tmp_path: Path) -> None:
+async def test_every_provider_can_be_configured(
+    given: pytest.MonkeyPatch, tmp_path: Path, repository
+) -> None:
     key = ec.generate_private_key(ec.SECP256R1())
     pem = tmp_path / "key.pem"
     pem.write_bytes(key.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo))
@@ -107,7 +87,7 @@ async def test_every_provider_can_be_configured(given: pytest.MonkeyPatch, tmp_p
     assert settings.jwt is not None
     assert settings.jwt.publish == ("up/${clientid}/.*",)
     assert settings.jwt.subscribe == ()
-    chain = settings.chain(Nothing())
+    chain = settings.chain(repository)
     assert chain.new_conversation("SCRAM-SHA-256", ConnectAttempt("c1")) is None
     assert chain.new_conversation("SCRAM-SHA-512", ConnectAttempt("c1")) is not None
     await chain.close()
@@ -214,12 +194,12 @@ def test_errors_do_not_reveal_secret_values(
 @pytest.mark.parametrize("host", ["127.0.0.1:8080", "localhost", "[::1]"])
 async def test_on_loopback_no_tls_is_needed(given: pytest.MonkeyPatch, host: str) -> None:
     configure(given, PROVIDERS="http", HTTP_URL=f"http://{host}/auth")
-    await made().close()
+    await load_settings().chain().close()
 
 
 async def test_remote_plaintext_can_be_allowed_explicitly(given: pytest.MonkeyPatch) -> None:
     configure(given, PROVIDERS="http", HTTP_URL="http://auth.example/", HTTP_ALLOW_PLAINTEXT="true")
-    await made().close()
+    await load_settings().chain().close()
 
 
 def test_a_provider_without_its_database_is_an_error(given: pytest.MonkeyPatch) -> None:

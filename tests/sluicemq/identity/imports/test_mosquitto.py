@@ -62,11 +62,6 @@ TOPICS = [
 ]
 
 
-@pytest.fixture
-def repository(database):
-    return StoredCredentials(database)
-
-
 def password_file(folder, users, algorithm="sha512-pbkdf2"):
     file = folder / "passwd"
     file.touch(0o600)
