@@ -6,20 +6,11 @@ import pytest
 
 from sluicemq.identity.block_list import Block, Subject
 from sluicemq.identity.blocked import BlockedClients
-from sluicemq.identity.database import open_database
 from sluicemq.identity.unauthorized import Unauthorized, UnauthorizedClients
 from tests.admin.cli.identity_command import Command
+from tests.admin.cli.test_imports import stored
 
 pytestmark = pytest.mark.integration
-
-
-def blocks(sluicemq: Command) -> list[Block]:
-    """The stored blocks."""
-    database = open_database(sluicemq.url)
-    try:
-        return BlockedClients(database).list()
-    finally:
-        database.close()
 
 
 def test_add_list_remove(sluicemq: Command) -> None:
@@ -32,7 +23,7 @@ def test_add_list_remove(sluicemq: Command) -> None:
     sluicemq.works("blocked", "tidy")
     sluicemq.works("blocked", "remove", "bad")
     sluicemq.works(r"blocked remove 10\..* --by address --pattern")
-    assert blocks(sluicemq) == []
+    assert stored(sluicemq, BlockedClients) == []
 
 
 @pytest.mark.parametrize(
@@ -42,7 +33,7 @@ def test_a_duration_sets_the_expiry(sluicemq: Command, duration: str, seconds: i
     before = int(time.time() * 1000)
     sluicemq.works("blocked", "add", "c", "--for", duration)
     after = int(time.time() * 1000)
-    (block,) = blocks(sluicemq)
+    (block,) = stored(sluicemq, BlockedClients)
     assert block.expires_at_ms is not None
     assert before <= block.expires_at_ms - seconds * 1000 <= after
 
@@ -70,7 +61,7 @@ def test_import(sluicemq: Command) -> None:
         "address,.*,true,", "",
     )  # fmt: skip
     assert sluicemq.works("blocked", "import", path).err == "Blocked 3\n"
-    assert blocks(sluicemq) == [
+    assert stored(sluicemq, BlockedClients) == [
         Block(Subject.ADDRESS, ".*", is_pattern=True),
         Block(Subject.CLIENT_ID, "c", reason="noise", expires_at_ms=1_893_456_000_000),
         Block(Subject.USERNAME, "u"),
@@ -91,20 +82,20 @@ def test_import_is_all_or_nothing(sluicemq: Command, row: str, said: str) -> Non
     path = sluicemq.file("b.csv", "by,value,pattern,reason,expires_at", "username,first", row)
     error = sluicemq.fails("blocked", "import", path, status=2)
     assert f"line 3: {said}" in error
-    assert blocks(sluicemq) == []
+    assert stored(sluicemq, BlockedClients) == []
 
 
 def test_a_range_is_removed_in_any_spelling(sluicemq: Command) -> None:
     sluicemq.works("blocked add 10.0.0.0/8 --by address")
-    assert blocks(sluicemq) == [Block(Subject.ADDRESS, "10.0.0.0/8")]
+    assert stored(sluicemq, BlockedClients) == [Block(Subject.ADDRESS, "10.0.0.0/8")]
     sluicemq.works("blocked remove 10.0.0.0/255.0.0.0 --by address")
-    assert blocks(sluicemq) == []
+    assert stored(sluicemq, BlockedClients) == []
 
 
 def test_an_address_is_not_silently_taken_for_a_client_id(sluicemq: Command) -> None:
     error = sluicemq.fails("blocked import", sluicemq.file("b.csv", "Value", "10.1.2.3"), status=2)
     assert "line 2: '10.1.2.3' looks like an address" in error
-    assert blocks(sluicemq) == []
+    assert stored(sluicemq, BlockedClients) == []
     named = sluicemq.file("b.csv", "By,Value", "client-id,10.1.2.3")
     assert "looks like an address" in sluicemq.works("blocked import", named).out
     assert "looks like an address" in sluicemq.works("blocked add 10.1.2.3 --by client-id").err
@@ -113,11 +104,10 @@ def test_an_address_is_not_silently_taken_for_a_client_id(sluicemq: Command) -> 
 @pytest.mark.parametrize("lines", [("Value", "a"), ("By,Value", "client-id,a")])
 def test_code_fences_are_skipped(sluicemq: Command, lines: tuple[str, str]) -> None:
     sluicemq.works("blocked import", sluicemq.file("b.csv", "```csv", *lines, "```"))
-    assert blocks(sluicemq) == [Block(Subject.CLIENT_ID, "a")]
+    assert stored(sluicemq, BlockedClients) == [Block(Subject.CLIENT_ID, "a")]
 
 
-def test_unauthorized(sluicemq: Command) -> None:
-    database = open_database(sluicemq.url)
+def test_unauthorized(sluicemq: Command, database) -> None:
     now = int(time.time() * 1000)
     UnauthorizedClients(database).record(
         [
@@ -125,7 +115,6 @@ def test_unauthorized(sluicemq: Command) -> None:
             for number in (1, 2, 3)
         ]
     )
-    database.close()
     listed = sluicemq.works("unauthorized", "list").out
     for text in (r"c1\x1b[31m", "192.0.2.7", "[b]u[/b]", "the password is wrong"):
         assert text in listed

@@ -2,6 +2,7 @@
 
 import json
 import sys
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -21,11 +22,8 @@ SECRET = "s3cret-pw"
 
 def stored(sluicemq: Command, name: str) -> Credentials:
     """The stored credentials."""
-    database = open_database(sluicemq.url)
-    try:
+    with closing(open_database(sluicemq.url)) as database:
         return StoredCredentials(database).get(name)
-    finally:
-        database.close()
 
 
 def test_basic(sluicemq: Command) -> None:

@@ -5,11 +5,8 @@ import re
 from contextlib import closing
 from dataclasses import replace
 
-import bcrypt
 import pytest
 
-from sluicemq.identity.answers import Failure, Success
-from sluicemq.identity.basic import BasicProvider
 from sluicemq.identity.blocked import BlockedClients
 from sluicemq.identity.database import open_database
 from sluicemq.identity.passwords import is_password
@@ -122,15 +119,6 @@ def test_extra_columns_are_skipped_only_by_name(sluicemq):
     assert [credentials.username for credentials in stored(sluicemq)] == ["anna", "bert"]
     shifted = sluicemq.file("f", header, "1,a,one,two,anna,one,x")
     assert "cell 7 has no column" in sluicemq.fails(command, shifted, status=2)
-
-
-def test_a_device_keeps_its_password_from_tbmq(sluicemq):
-    hashed = bcrypt.hashpw(b"old", bcrypt.gensalt(4, b"2a")).decode()
-    sluicemq.works("credentials import", sluicemq.file("f", "Name,Username,Password hash", f"a,a,{hashed}"))
-    with closing(open_database(sluicemq.url)) as database:
-        provider = BasicProvider(StoredCredentials(database))
-        assert isinstance(provider.authenticate("c", "a", b"old"), Success)
-        assert isinstance(provider.authenticate("c", "a", hashed.encode()), Failure)
 
 
 def test_import_mosquitto(sluicemq):

@@ -1,14 +1,13 @@
 """Export, import and list beyond the size of an upload."""
 
 import tracemalloc
-from contextlib import closing, redirect_stdout
+from contextlib import redirect_stdout
 from dataclasses import replace
 
 import pytest
 
 from sluicemq.identity.answers import Rules
 from sluicemq.identity.credentials import BasicCredentials
-from sluicemq.identity.database import open_database
 from sluicemq.identity.errors import DatabaseUnavailableError
 from sluicemq.identity.filter_rules import FILTER
 from sluicemq.identity.imports.credentials_export import export_credentials
@@ -23,13 +22,8 @@ from tests.admin.cli.test_imports import stored
 pytestmark = pytest.mark.integration
 
 
-def store(sluicemq, many):
-    with closing(open_database(sluicemq.url)) as database:
-        StoredCredentials(database).put_if_unchanged(many, {})
-
-
 @pytest.mark.long
-def test_memory_does_not_hold_the_file(sluicemq, monkeypatch):
+def test_memory_does_not_hold_the_file(sluicemq, database, monkeypatch):
     count, length = 250, 20_000  # few, long rows are the cheapest way to a large file
 
     def run(line):
@@ -45,7 +39,7 @@ def test_memory_does_not_hold_the_file(sluicemq, monkeypatch):
     monkeypatch.setattr("admin.cli.listing.MAX_TABLE_ROWS", 5)
     hashed = hash_password(b"p")
     users = (BasicCredentials(name=str(n), username=str(n).ljust(length, "u")) for n in range(count))
-    store(sluicemq, [replace(user, password_hash=hashed) for user in users])
+    StoredCredentials(database).put_if_unchanged([replace(user, password_hash=hashed) for user in users], {})
     sluicemq.works("credentials import", sluicemq.file("f", "name"), "--dry-run")  # loads the modules
     before, file = stored(sluicemq), sluicemq.folder / "all.csv"
     run(f"credentials export {file} --with-hashes")
@@ -75,15 +69,14 @@ def test_a_file_may_be_larger_than_an_upload(sluicemq, command, header, row):
 
 
 @pytest.mark.long
-def test_the_longest_exported_row_is_read(sluicemq):
+def test_the_longest_exported_row_is_read(database):
     rules = (FILTER + "\U000e0001" * MAX_PATTERN,) * MAX_PATTERNS  # an invisible character is exported as 12
     longest = BasicCredentials(
         name="a", client_id=";" * 65_535, username=";" * 65_535, rules=Rules(rules, rules)
     )
-    with closing(open_database(sluicemq.url)) as database:
-        repository = StoredCredentials(database)
-        import_credentials(repository, export_credentials([longest]), allow_no_password=True)
-        assert replace(repository.get("a"), id=None, revision=0) == longest
+    repository = StoredCredentials(database)
+    import_credentials(repository, export_credentials([longest]), allow_no_password=True)
+    assert replace(repository.get("a"), id=None, revision=0) == longest
 
 
 def test_a_failed_export_leaves_no_file(sluicemq, monkeypatch):

@@ -1,10 +1,7 @@
 """No command gives a login more than somebody has chosen, or gives it to another tenant."""
 
-from contextlib import closing
-
 import pytest
 
-from sluicemq.identity.database import open_database
 from sluicemq.identity.rules import Permissions
 from sluicemq.identity.stored_credentials import StoredCredentials
 
@@ -15,9 +12,8 @@ ACL = "user gate", "topic read #", "topic deny north/keys/#", "pattern write nor
 
 
 @pytest.fixture
-def stored(sluicemq):
-    with closing(open_database(sluicemq.url)) as database:
-        yield StoredCredentials(database)
+def stored(database):
+    return StoredCredentials(database)
 
 
 @pytest.mark.parametrize(

@@ -2,20 +2,10 @@
 
 import pytest
 
-from sluicemq.identity.database import open_database
 from sluicemq.identity.users import Users
 from tests.admin.cli.identity_command import Command
 
 SECRET = "s3cret-pw"
-
-
-def may(sluicemq: Command, name: str, password: str) -> bool:
-    """Whether a user can log in."""
-    database = open_database(sluicemq.url)
-    try:
-        return Users(database).authenticate(name, password) is not None
-    finally:
-        database.close()
 
 
 def test_a_fresh_install_has_no_users_and_explains_setup(sluicemq: Command) -> None:
@@ -33,14 +23,14 @@ def test_a_fresh_install_has_no_users_and_explains_setup(sluicemq: Command) -> N
 
 
 @pytest.mark.integration
-def test_lifecycle(sluicemq: Command) -> None:
+def test_lifecycle(sluicemq: Command, database) -> None:
     sluicemq.works("users", "add", "ann", "--password-stdin", stdin=f"{SECRET}\n")
-    assert may(sluicemq, "ann", SECRET)
+    assert Users(database).authenticate("ann", SECRET)
     sluicemq.works("users", "password", "ann", "--password-stdin", stdin="another-password")
-    assert not may(sluicemq, "ann", SECRET)
-    assert may(sluicemq, "ann", "another-password")
+    assert not Users(database).authenticate("ann", SECRET)
+    assert Users(database).authenticate("ann", "another-password")
     assert "nobody can log in" in sluicemq.works("users", "remove", "ann").err
-    assert not may(sluicemq, "ann", "another-password")
+    assert not Users(database).authenticate("ann", "another-password")
 
 
 @pytest.mark.integration

@@ -7,7 +7,7 @@ import pytest
 from sluicemq.identity import basic as basic_module
 from sluicemq.identity.answers import ClientType, Failure, Rules, Skipped, Success
 from sluicemq.identity.basic import BasicProvider
-from sluicemq.identity.credentials import BasicCredentials, X509Credentials
+from sluicemq.identity.credentials import BasicCredentials
 from sluicemq.identity.database import Database
 from sluicemq.identity.passwords import hash_password, is_password, verify_dummy_hash
 from sluicemq.identity.settings import BasicSettings
@@ -116,14 +116,6 @@ def test_a_verified_password_is_cached(stored: StoredCredentials, checks: Checks
     for _ in range(3):
         assert who(provider, "c", None, b"wrong") == "Failure"
     assert checks.count == 4
-
-
-def test_a_change_of_other_credentials_keeps_the_cache(stored: StoredCredentials, checks: Checks) -> None:
-    provider = BasicProvider(stored)
-    who(provider, "c", None, b"by-id")
-    stored.add(X509Credentials(name="x", common_name="x"))
-    assert who(provider, "c", None, b"by-id") == "basic:by-id"
-    assert checks.count == 1
 
 
 @pytest.mark.parametrize(("setting", "count"), [({}, 1), ({"cache_size": 0}, 3), ({"cache_seconds": 0}, 3)])

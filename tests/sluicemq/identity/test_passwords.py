@@ -49,7 +49,7 @@ def test_a_bcrypt_hash_verifies_only_its_password(version):
     stored = BCRYPT.replace("2a", version, 1)
     check_hash(stored)
     assert is_password(b"abc", stored)
-    for wrong in (b"", b"abd", b"abc\0", b"abc\0x", b"\xff" * 65_535):
+    for wrong in (b"", b"abd", b"abc\0", b"abc\0x", b"\xff" * 65_535, stored.encode()):
         assert not is_password(wrong, stored)
 
 

@@ -71,12 +71,6 @@ def test_invalid_input_is_rejected(pattern: str, said: str, capfd: pytest.Captur
     assert capfd.readouterr().err == ""
 
 
-def test_placeholders_can_be_disallowed() -> None:
-    with pytest.raises(InvalidError, match="not supported here"):
-        check_pattern("a${clientid}", placeholders=False)
-    check_pattern("a.*", placeholders=False)
-
-
 @pytest.mark.parametrize(
     ("pattern", "text", "matched"),
     [

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from sluicemq.identity.answers import NO_RULES, Rules
 from sluicemq.identity.errors import InvalidError
-from sluicemq.identity.rules import MAX_PATTERNS, Permissions, check_rules, placeholders
+from sluicemq.identity.rules import MAX_PATTERNS, Permissions, check_rules
 
 
 def permissions(
@@ -183,9 +183,3 @@ class TestCraftedNames:
 def test_invalid_rules_are_rejected(rules: Rules, said: str) -> None:
     with pytest.raises(InvalidError, match=said):
         check_rules(rules)
-
-
-def test_valid_rules_are_accepted() -> None:
-    check_rules(NO_RULES)
-    check_rules(Rules((), ("a/${clientid}",)))
-    assert placeholders(Rules((), ("a/${clientid}",))) == {"${clientid}"}

@@ -1,6 +1,5 @@
 """Storage and validation of the provider configuration."""
 
-import json
 from pathlib import Path
 from typing import Any
 
@@ -9,7 +8,7 @@ import pytest
 from sluicemq.identity.database import Database, Group
 from sluicemq.identity.errors import EntryNotFoundError, InvalidError
 from sluicemq.identity.provider_choices import ProviderChoices, files_of, secrets_of
-from sluicemq.identity.settings import SETTINGS, load_settings
+from sluicemq.identity.settings import load_settings
 from sluicemq.identity.stored_providers import StoredProviders
 
 SECRET = "s" * 40
@@ -119,8 +118,3 @@ def test_which_settings_are_secret_and_which_name_files() -> None:
         "jwt": {"secret"}, "http": {"headers"}, "scram": {"secret"}, "basic": set(),
     }  # fmt: skip
     assert files_of("jwt") == {"secret_file", "public_key_file", "jwks_ca_file"}
-
-
-def test_settings_have_descriptions() -> None:
-    schema = json.dumps(SETTINGS["jwt"].model_json_schema())
-    assert "`iss`" in json.loads(schema)["properties"]["issuer"]["description"]

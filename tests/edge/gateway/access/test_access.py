@@ -1,7 +1,5 @@
 """Access as the environment configures it: real providers in their threads, a real database, its own timer."""
 
-from pathlib import Path
-
 import pytest
 
 from edge.gateway.access.access import open_access
@@ -11,7 +9,6 @@ from sluicemq.identity.answers import Rules
 from sluicemq.identity.block_list import Block, Subject
 from sluicemq.identity.blocked import BlockedClients
 from sluicemq.identity.credentials import BasicCredentials
-from sluicemq.identity.database import open_database
 from sluicemq.identity.errors import DatabaseUrlError, InvalidError
 from sluicemq.identity.stored_credentials import StoredCredentials
 from tests.edge.gateway.access.harness import Guarded
@@ -19,21 +16,15 @@ from tests.live.peers import eventually
 
 
 @pytest.mark.integration
-async def test_blocks_without_providers(tmp_path: Path) -> None:
-    url = f"sqlite:///{tmp_path}/identity.db"
-    database = open_database(url)
+async def test_blocks_without_providers(database, open_gateway) -> None:
     BlockedClients(database).put([Block(Subject.CLIENT_ID, "bad")])
-    harness = Guarded()
-    harness.access = open_access(url, harness.counters, 30, harness.clients.connect, harness.dropped.append)
-    await harness.access.start()
+    harness = await open_gateway()
     assert await harness.code(harness.connect("bad")) == ReasonCode.BANNED
     good = await harness.accept("good")
     assert (good.client_type, good.permissions) == (None, None)
     StoredCredentials(database).add(BasicCredentials(name="x", username="x", rules=Rules((), ())))
     BlockedClients(database).put([Block(Subject.CLIENT_ID, "g.*", True)])
     await eventually(lambda: harness.state(good) is State.CLOSED, "it is blocked, too")
-    await harness.access.close()
-    database.close()
 
 
 @pytest.mark.parametrize(

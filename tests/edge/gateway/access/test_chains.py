@@ -1,17 +1,15 @@
 """A changed provider chain applies to new connections; existing ones stay connected."""
 
 import asyncio
-from pathlib import Path
 
 import pytest
 
-from edge.gateway.access.access import open_access
 from edge.mqtt.states import State
 from sluicemq.contracts.state_record import Authentication
 from sluicemq.identity.answers import NO_RULES, ClientType, Failure, Success
 from sluicemq.identity.chain import Chain
 from sluicemq.identity.credentials import BasicCredentials
-from sluicemq.identity.database import Database, open_database
+from sluicemq.identity.database import Database
 from sluicemq.identity.passwords import hash_password
 from sluicemq.identity.stored_credentials import StoredCredentials
 from sluicemq.identity.stored_providers import StoredProviders
@@ -21,30 +19,18 @@ BAD_USER_NAME_OR_PASSWORD, NOT_AUTHORIZED = 0x86, 0x87
 
 
 @pytest.fixture
-def url(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
-    """The URL of an empty database."""
+def stored(database: Database, monkeypatch: pytest.MonkeyPatch) -> StoredProviders:
+    """The stored providers, which the environment does not override."""
     monkeypatch.delenv("SLUICEMQ_AUTH_PROVIDERS", raising=False)
-    return f"sqlite:///{tmp_path}/identity.db"
-
-
-async def opened(url: str) -> tuple[Guarded, Database]:
-    """A gateway's clients behind its authenticator, and the database as the administration has it."""
-    database = open_database(url)
     StoredCredentials(database).add(
-        BasicCredentials(
-            name="ann", username="ann", password_hash=hash_password(b"right"), client_type=ClientType.DEVICE
-        )
+        BasicCredentials(name="ann", username="ann", password_hash=hash_password(b"right"))
     )
-    harness = Guarded()
-    harness.access = open_access(url, harness.counters, 30, harness.clients.connect, harness.dropped.append)
-    await harness.access.start()
-    return harness, database
+    return StoredProviders(database)
 
 
 @pytest.mark.integration
-async def test_a_provider_is_switched_on_and_off(url: str) -> None:
-    harness, database = await opened(url)
-    stored = StoredProviders(database)
+async def test_a_provider_is_switched_on_and_off(stored: StoredProviders, open_gateway) -> None:
+    harness = await open_gateway()
     early = await harness.accept("early")
     assert harness.access.in_force == Authentication((), "none")
     await asyncio.to_thread(stored.put_order, ["basic"])
@@ -60,15 +46,12 @@ async def test_a_provider_is_switched_on_and_off(url: str) -> None:
     await asyncio.to_thread(stored.put_order, [])
     await harness.look()
     await harness.accept("stranger")
-    await harness.access.close()
-    database.close()
 
 
 async def test_an_unusable_chain_leaves_the_previous_one_active(
-    url: str, monkeypatch: pytest.MonkeyPatch
+    stored: StoredProviders, open_gateway, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    harness, database = await opened(url)
-    stored = StoredProviders(database)
+    harness = await open_gateway()
     await asyncio.to_thread(stored.put_order, ["basic"])
     await harness.look()
     # This gateway's local configuration names a missing file.
@@ -83,19 +66,13 @@ async def test_an_unusable_chain_leaves_the_previous_one_active(
     await asyncio.to_thread(stored.put_order, ["basic"])
     await harness.look()
     assert harness.access.in_force == Authentication(("basic",), "database")
-    await harness.access.close()
-    database.close()
 
 
-async def test_the_stored_chain_applies_from_startup(url: str) -> None:
-    database = open_database(url)
-    await asyncio.to_thread(StoredProviders(database).put_order, ["basic"])
-    database.close()
-    harness, database = await opened(url)
+async def test_the_stored_chain_applies_from_startup(stored: StoredProviders, open_gateway) -> None:
+    await asyncio.to_thread(stored.put_order, ["basic"])
+    harness = await open_gateway()
     assert harness.access.in_force == Authentication(("basic",), "database")
     assert await harness.code(harness.connect("stranger")) == NOT_AUTHORIZED
-    await harness.access.close()
-    database.close()
 
 
 async def test_a_running_authentication_finishes_on_the_previous_chain() -> None:

@@ -12,7 +12,6 @@ from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
 from sluicemq.identity.basic import BasicProvider
 from sluicemq.identity.credentials import BasicCredentials
-from sluicemq.identity.database import open_database
 from sluicemq.identity.limits import Limits
 from sluicemq.identity.providers.basic import BasicInThreads
 from sluicemq.identity.stored_credentials import StoredCredentials
@@ -34,8 +33,8 @@ class Gateway(Guarded):
 
 
 @pytest.fixture
-async def gateway(identity_url):
-    gateway = Gateway(open_database(identity_url))
+async def gateway(database):
+    gateway = Gateway(database)
     yield gateway
     await gateway.access.close()
 

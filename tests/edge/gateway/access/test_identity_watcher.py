@@ -1,7 +1,6 @@
 """Database changes reach open connections, and rejected clients are recorded."""
 
 import asyncio
-from collections.abc import Iterator
 from dataclasses import replace
 
 import pytest
@@ -15,21 +14,13 @@ from sluicemq.identity.attempt import ConnectAttempt
 from sluicemq.identity.block_list import Block, Subject
 from sluicemq.identity.blocked import BlockedClients
 from sluicemq.identity.credentials import BasicCredentials
-from sluicemq.identity.database import Database, open_database
+from sluicemq.identity.database import Database
 from sluicemq.identity.errors import DatabaseUnavailableError
 from sluicemq.identity.stored_credentials import StoredCredentials
 from sluicemq.identity.unauthorized import UnauthorizedClients
 from tests.edge.gateway.access.harness import V3_1_1, V5, Guarded, Quick, until
 
 UP = Rules(publish=("up/.*",), subscribe=("down/.*",))
-
-
-@pytest.fixture
-def database(identity_url: str) -> Iterator[Database]:
-    """An empty database."""
-    database = open_database(identity_url)
-    yield database
-    database.close()
 
 
 class Watched(Guarded):

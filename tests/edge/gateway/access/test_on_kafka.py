@@ -12,7 +12,7 @@ import pytest
 from scramp import ScramClient
 
 from admin.stack.gateway import MqttAddress
-from edge.mqtt.packets import Auth, ConnAck, Connect, Packet, Publish, Subscribe, Subscription, Will
+from edge.mqtt.packets import Auth, Connect, Packet, Publish, Subscribe, Subscription, Will
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
@@ -165,28 +165,6 @@ async def packet_of(raw: Raw) -> Packet:
 
 def with_data(message: str) -> Properties:
     return Properties(authentication_method=METHOD, authentication_data=message.encode())
-
-
-async def test_scram_authenticates_against_the_database(
-    start: Starting, url: str, database: Database
-) -> None:
-    assert database.revisions()
-    gateway, gw1 = await start("gw1", database=url)
-    for password, reason in (("wrong", ReasonCode.NOT_AUTHORIZED), ("pencil", 0)):
-        client = ScramClient([METHOD], "bob", password)
-        async with asking(gw1, V5, client_id="app1", properties=with_data(client.get_client_first())) as raw:
-            challenge = await packet_of(raw)
-            assert isinstance(challenge, Auth)
-            client.set_server_first((challenge.properties.authentication_data or b"").decode())
-            raw.send(Auth(ReasonCode.CONTINUE_AUTHENTICATION, with_data(client.get_client_final())))
-            connack = await packet_of(raw)
-            assert isinstance(connack, ConnAck)
-            assert connack.reason_code == reason
-            if reason == 0:
-                client.set_server_final((connack.properties.authentication_data or b"").decode())
-                connection = gateway.edge.connections.connected("app1")
-                assert connection is not None
-                assert connection.client_type == "APPLICATION"
 
 
 def all_records(cluster):

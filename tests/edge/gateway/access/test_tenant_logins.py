@@ -1,20 +1,15 @@
 """Logins that say nothing about tenants, and the tenants of failed logins and of blocks. The providers are real."""
 
-from contextlib import closing
-
 import jwt
 import pytest
 
-from edge.gateway.access.access import open_access
 from edge.mqtt.states import State
 from sluicemq.identity.block_list import Block, Subject
 from sluicemq.identity.blocked import BlockedClients
 from sluicemq.identity.credentials import ANONYMOUS, BasicCredentials
-from sluicemq.identity.database import open_database
 from sluicemq.identity.passwords import hash_password
 from sluicemq.identity.stored_credentials import StoredCredentials
 from sluicemq.identity.unauthorized import UnauthorizedClients
-from tests.edge.gateway.access.harness import Guarded
 from tests.sluicemq.identity.hashing import cheap_hashes
 
 pytestmark = pytest.mark.integration
@@ -28,22 +23,10 @@ def token(**claims):
 
 
 @pytest.fixture
-def database(identity_url):
-    with closing(open_database(identity_url)) as database:
-        yield database
-
-
-@pytest.fixture
-async def gateway(identity_url, monkeypatch):
+async def gateway(open_gateway, monkeypatch):
     monkeypatch.setenv("SLUICEMQ_AUTH_PROVIDERS", "jwt,basic,anonymous")
     monkeypatch.setenv("SLUICEMQ_AUTH_JWT_SECRET", SECRET)
-    gateway = Guarded()
-    gateway.access = open_access(
-        identity_url, gateway.counters, 30, gateway.clients.connect, gateway.dropped.append
-    )
-    await gateway.access.start()
-    yield gateway
-    await gateway.access.close()
+    return await open_gateway()
 
 
 async def failed_logins(gateway, database):

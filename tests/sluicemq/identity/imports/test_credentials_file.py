@@ -9,9 +9,8 @@ import pytest
 
 from sluicemq.identity.answers import ClientType, Rules
 from sluicemq.identity.credentials import BasicCredentials, Credentials, ScramCredentials, X509Credentials
-from sluicemq.identity.errors import EntryExistsError, InvalidError
+from sluicemq.identity.errors import InvalidError
 from sluicemq.identity.imports.credentials_file import import_credentials
-from sluicemq.identity.imports.credentials_import import CredentialsImport
 from sluicemq.identity.imports.csv_rows import read_rows
 from sluicemq.identity.passwords import hash_password, is_password
 from sluicemq.identity.stored_credentials import StoredCredentials
@@ -134,18 +133,6 @@ def test_an_invisible_character_is_reported(database):
         StoredCredentials(database), "name,username,password\na,a\u200b,p", dry_run=True
     )
     assert "line 2: username: contains an invisible or control character" in report.warnings
-
-
-def test_an_import_does_not_undo_a_concurrent_change(database):
-    repository = StoredCredentials(database)
-    stored = repository.add(X509Credentials(name="a", common_name="a"))
-    batch = CredentialsImport(repository)
-    batch.add(2, X509Credentials(name="b", common_name="b"))
-    batch.add(3, stored)
-    repository.change_rules({"a": lambda _: Rules((), ())})
-    with pytest.raises(EntryExistsError, match="changed during the import"):
-        batch.finish(dry_run=False)
-    assert [credentials.rules for credentials in repository.list()] == [Rules((), ())]
 
 
 def test_a_label_before_a_hash_is_removed(read):

@@ -52,8 +52,7 @@ def test_a_scan_reads_one_snapshot(both):
     ("last", "said"),
     [(LINES[1], "already used in line 2"), (f"z,x509,{NAMES[0]}", "same client"), ('"z', "not CSV")],
 )
-def test_a_bad_last_row_stores_nothing(database, last, said):
-    repository = StoredCredentials(database)
+def test_a_bad_last_row_stores_nothing(repository, last, said):
     with pytest.raises((InvalidError, EntryExistsError), match=f"line {len(LINES) + 1}: .*{said}"):
         import_credentials(repository, [*LINES, last])
     assert repository.list() == []

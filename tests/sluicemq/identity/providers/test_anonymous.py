@@ -25,8 +25,7 @@ async def answer(repository, providers, attempt):
         await chain.close()
 
 
-async def test_only_anonymous_clients_are_accepted_and_only_if_enabled(database):
-    repository = StoredCredentials(database)
+async def test_only_anonymous_clients_are_accepted_and_only_if_enabled(repository):
     report = import_mosquitto(repository, "", ACL)
     assert any("basic,anonymous" in warning for warning in report.warnings)
     assert isinstance(await answer(repository, ["basic"], NOBODY), Failure)
@@ -39,8 +38,7 @@ async def test_only_anonymous_clients_are_accepted_and_only_if_enabled(database)
     assert success.credentials_id == repository.get(ANONYMOUS).id
 
 
-async def test_without_its_credentials_it_accepts_nobody(database):
-    repository = StoredCredentials(database)
+async def test_without_its_credentials_it_accepts_nobody(repository):
     assert isinstance(await answer(repository, ["anonymous"], NOBODY), Failure)
     repository.add(BasicCredentials(name=ANONYMOUS, username="somebody", password_hash="x"))
     assert isinstance(await answer(repository, ["anonymous"], NOBODY), Failure)
