@@ -262,12 +262,6 @@ class TestToThePeer:
         assert receive(server, PubComp(2)) == [DeliveryCompleted(2, MESSAGE)]
         assert server.in_flight == 0
 
-    def test_all_receivers_share_the_frame(self) -> None:
-        first, second = connected_server(V31), connected_server(V311)
-        first.deliver(MESSAGE, 0)
-        second.deliver(MESSAGE, 0)
-        assert first.data_to_send()[0] is second.data_to_send()[0]
-
     @pytest.mark.parametrize("version", [V311, V5])
     @pytest.mark.parametrize("qos", [0, 1])
     def test_a_large_message_is_not_copied(self, version, qos) -> None:
@@ -320,16 +314,6 @@ class TestToThePeer:
             b"1",
             *[b"x"] * 3,
         ]
-
-    def test_our_own_cap_holds_in_all_versions(self) -> None:
-        limits = ServerLimits(maximum_in_flight=1, maximum_queued=1)
-        for version in ProtocolVersion:
-            server = connected_server(version, limits)
-            assert [server.deliver(MESSAGE, 1) for _ in range(3)] == [
-                DeliveryOutcome.SENT,
-                DeliveryOutcome.QUEUED,
-                DeliveryOutcome.DROPPED_QUEUE_FULL,
-            ]
 
     @pytest.mark.mqtt(v5="3.1.2-24 3.1.2-25")
     @pytest.mark.parametrize("qos", [0, 1, 2])

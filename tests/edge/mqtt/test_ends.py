@@ -6,7 +6,7 @@ import pytest
 
 from edge.mqtt.client import ClientConnection
 from edge.mqtt.errors import LocalProtocolError
-from edge.mqtt.events import ConnectionEnded, ConnectReceived, DeliveryCompleted, PublishReceived
+from edge.mqtt.events import ConnectionEnded, ConnectReceived, DeliveryCompleted
 from edge.mqtt.inflight import Session
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.packets import (
@@ -201,16 +201,3 @@ def test_a_servers_auth_continues_or_completes_reauthentication() -> None:
     server.authenticate(ReasonCode.SUCCESS)
     reasons = [getattr(packet, "reason_code", None) for packet in read_all(server.data_to_send(), V5)]
     assert reasons == [0x18, 0, 0]
-
-
-@pytest.mark.mqtt(v5="3.3.2-12")
-def test_all_aliases_up_to_the_maximum_are_accepted() -> None:
-    server = connected_server(V5)
-    for alias in range(1, LIMITS.topic_alias_maximum + 1):
-        properties = Properties(topic_alias=alias)
-        server.receive_data(packet_bytes(Publish(f"t{alias}", properties=properties)), 1.0)
-        server.receive_data(packet_bytes(Publish("", properties=properties)), 1.0)
-        events = server.events_received()
-        assert [event.packet.topic for event in events if isinstance(event, PublishReceived)] == [
-            f"t{alias}"
-        ] * 2

@@ -49,15 +49,11 @@ def malformed(request: pytest.FixtureRequest) -> tuple[MalformedCase, ProtocolVe
 
 
 class TestPacketTable:
-    @pytest.mark.mqtt(v3="3.1.2-9 3.1.3-1", v5="3.1.2-9 3.1.3-1")
-    def test_valid_packets_are_decoded(self, valid: tuple[PacketCase, ProtocolVersion]) -> None:
-        case, version = valid
-        assert read_all([case.data], version) == [case.packet]
-
     def test_valid_packets_are_decoded_byte_by_byte(self, valid: tuple[PacketCase, ProtocolVersion]) -> None:
         case, version = valid
         assert read_all([bytes((byte,)) for byte in case.data], version) == [case.packet]
 
+    @pytest.mark.mqtt(v3="3.1.2-9 3.1.3-1", v5="3.1.2-9 3.1.3-1")
     def test_consecutive_packets_are_decoded(self, valid: tuple[PacketCase, ProtocolVersion]) -> None:
         case, version = valid
         assert read_all([case.data * 2 + case.data[:1], case.data[1:]], version) == [case.packet] * 3

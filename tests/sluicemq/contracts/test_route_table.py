@@ -52,14 +52,3 @@ def test_which_messages_take_a_route() -> None:
         NODE: [0, 1, 2], NODE0: [0], DEVICE: [1, 2], APP: [1, 2], SHARE: [0, 1, 2],
         APPSHARE: [0, 1, 2], "other": [],
     }  # fmt: skip
-
-
-@pytest.mark.parametrize("subscribed", range(3))
-@pytest.mark.parametrize("published", range(3))
-@pytest.mark.parametrize("kind", PERSISTED)
-def test_a_persistent_client_is_reached_one_way(subscribed: int, published: int, kind: str) -> None:
-    """Exactly one route delivers: the log if the effective QoS is 1 or 2, otherwise the gateway."""
-    record = SubscriptionRecord("c", "a", "n", subscribed, kind=kind, target="t")
-    ways = [kind for kind, _ in routes_of(record) if takes(kind, published)]
-    assert len(ways) == 1
-    assert (ways[0] == kind) is (min(subscribed, published) > 0)

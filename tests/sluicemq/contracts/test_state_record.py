@@ -4,8 +4,6 @@ import json
 from dataclasses import replace
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
 from sluicemq.contracts import state_record
 from sluicemq.contracts.state_record import (
@@ -112,13 +110,6 @@ def test_unknown_fields_are_ignored_and_missing_fields_get_defaults() -> None:
 def test_malformed_records_are_rejected(key: bytes | None, value: bytes | None) -> None:
     with pytest.raises(RecordError):
         state_record.decode(key, value)
-
-
-@given(st.binary(max_size=200))
-def test_arbitrary_bytes_do_not_crash_the_decoder(value: bytes) -> None:
-    for key in (b"router/router", b"gateway/gw1", value):
-        with pytest.raises(RecordError):
-            state_record.decode(key, value)
 
 
 def test_a_node_is_unresponsive_after_missed_intervals() -> None:

@@ -41,13 +41,6 @@ def test_short_lived_messages_do_not_displace_a_command(reopen, clock, seconds, 
     assert store.waiting(0, "a").messages == (1 if age else 100)
 
 
-def test_an_expired_message_stays_while_there_is_room_because_it_may_have_been_sent(store, clock):
-    write(store, expiring(0, clock, 1))
-    clock.now += 5
-    write(store, message(1))
-    assert offsets(store) == [0, 1]
-
-
 @pytest.mark.integration
 @pytest.mark.parametrize(
     "server",

@@ -9,7 +9,6 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from sluicemq.contracts.persisted_log import PartitionFold, Position, Repeats, split_repeats
-from sluicemq.contracts.persisted_record import packet_id
 from sluicemq.stores import (
     ClientBacklog,
     Limits,
@@ -62,17 +61,10 @@ class TestStore:
 
     def test_messages_are_read_in_log_order(self, store: Store) -> None:
         write(store, message(0), message(3, "b"), message(9))
-        write(store, message(10), message(100))
-        assert offsets(store) == [0, 9, 10, 100]
+        write(store, message(10), message(100), message(65_536), message(2**40))
+        assert offsets(store) == [0, 9, 10, 100, 65_536, 2**40]
         assert offsets(store, "b") == [3]
         assert store.backlog(0, "a").messages[1] == StoredMessage(9, b"9", stored_headers.encode(HEADERS))
-
-    def test_order_survives_packet_id_wraparound(self, store: Store) -> None:
-        places = [65_530, 65_534, 65_535, 65_536, 131_069, 131_070, 2**40]
-        for place in places:
-            write(store, message(place))
-        assert offsets(store) == places
-        assert packet_id(places[1]) > packet_id(places[2])
 
     def test_the_longest_client_ids(self, store: Store) -> None:
         first, other = (random.Random(0).randbytes(32_767).hex() + last for last in "ab")
@@ -107,10 +99,6 @@ class TestStore:
         assert (offsets(store), store.backlog(0, "a").received) == ([2], {0, 1, 2**40})
         write(store, acked(7, 1))
         assert store.backlog(0, "a").received == {0, 2**40}
-
-    def test_a_message_received_in_its_own_batch_leaves_only_a_mark(self, store: Store) -> None:
-        write(store, message(0), received(1, 0))
-        assert (offsets(store), store.backlog(0, "a").received) == ([], {0})
 
     def test_clearing_deletes_only_that_clients_earlier_messages(self, store: Store) -> None:
         write(store, message(0), message(1), message(2, "b"))

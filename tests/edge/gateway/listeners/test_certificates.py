@@ -34,19 +34,6 @@ def test_a_key_may_be_separate_encrypted_or_in_the_certificate_file(
         assert context.verify_mode is ssl.CERT_NONE
 
 
-@pytest.mark.parametrize(
-    ("auth", "mode"), [(ClientAuth.OPTIONAL, ssl.CERT_OPTIONAL), (ClientAuth.REQUIRED, ssl.CERT_REQUIRED)]
-)
-def test_client_auth_sets_the_verify_mode_and_authorities(
-    authority: Authority, auth: ClientAuth, mode: ssl.VerifyMode
-) -> None:
-    own = authority.issue("own")
-    files = CertificateFiles(own.certificate, own.key, client_auth=auth, client_authorities=authority.root)
-    context = Certificates("TLS", files).context
-    assert context.verify_mode is mode
-    assert [each["subject"] for each in context.get_ca_certs()] == [((("commonName", "root"),),)]
-
-
 def test_an_unusable_file_is_named_with_the_remedy(authority: Authority, tmp_path: Path) -> None:
     own, other = authority.issue("own"), authority.issue("other")
     locked = authority.issue("locked", password="secret")

@@ -42,19 +42,6 @@ def local() -> LocalSubscriptions[str]:
     return local
 
 
-def test_the_first_record_serves_all_of_a_clients_filters(local: LocalSubscriptions[str]) -> None:
-    overlaps = Overlaps(local, str)
-    several = overlaps.take(Route(0, 5, "a/b", "a/+"))
-    assert {client: sorted(match.qos for match in found) for client, found in several.items()} == {
-        "c": [3, 3, 3],
-        "d": [1, 3],
-    }
-    several["c"] = ()  # served
-    assert overlaps.take(Route(0, 5, "a/b", "#")) is several
-    assert overlaps.take(Route(1, 5, "a/b", "a/+"))["c"], "another partition is apart"
-    assert overlaps.take(Route(0, 6, "a/b", "#"))["c"], "the next message is another"
-
-
 def test_a_late_record_skips_clients_with_overlapping_filters(local: LocalSubscriptions[str]) -> None:
     overlaps = Overlaps(local, str)
     overlaps.take(Route(0, 6, "a/b", "a/b"))

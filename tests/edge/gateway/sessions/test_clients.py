@@ -312,16 +312,6 @@ async def test_an_end_reports_sent_offsets_only_after_deliveries(
     assert (ended.sent, ended.is_unfed) == told
 
 
-async def test_a_rejected_client_is_not_reported() -> None:
-    harness = Harness()
-    connection = harness.connect()
-    [asked] = harness.said
-    assert isinstance(asked, ConnectRequested)
-    harness.clients.rejected(Rejected(asked.connection, 0x8E))
-    assert harness.state(connection) is State.CLOSED
-    assert harness.words() == ["ConnectRequested"]
-
-
 async def test_a_multipart_answer_is_reassembled() -> None:
     harness = Harness()
     connection = harness.connect()
@@ -490,6 +480,7 @@ async def test_a_client_above_the_session_quota_is_rejected(version: ProtocolVer
     assert isinstance(connack, ConnAck)
     assert connack.reason_code == said
     assert harness.state(connection) is State.CLOSED
+    assert harness.words() == ["ConnectRequested"]  # its end is not reported
 
 
 async def test_an_administrative_disconnect_carries_its_reason() -> None:

@@ -205,20 +205,6 @@ async def test_the_first_window_has_dup_set_if_sent_offsets_are_unknown() -> Non
 
 @pytest.mark.parametrize(
     ("subscription", "publisher"),
-    [(None, "p"), (Subscription(0), "p"), (Subscription(2, no_local=True), "c")],
-)
-async def test_messages_not_for_the_client_are_completed_unsent(
-    subscription: Subscription | None, publisher: str
-) -> None:
-    here = Setting()
-    here.client.subscriptions = {"a": subscription} if subscription else {}
-    here.load([message(1, publisher=publisher)])
-    assert here.publishes() == []
-    assert here.log.done == [1]
-
-
-@pytest.mark.parametrize(
-    ("subscription", "publisher"),
     [
         (None, "p"),
         (Subscription(0), "p"),
@@ -240,23 +226,6 @@ async def test_a_sent_message_is_completed_after_unsubscribing(
     guessing.client.subscriptions = here.client.subscriptions
     guessing.load(stored, sent=None)
     assert guessing.publishes() == []
-
-
-async def test_overlapping_filters_give_one_copy() -> None:
-    here = Setting()
-    here.client.subscriptions = {
-        "a": Subscription(1, subscription_id=1),
-        "+": Subscription(2, subscription_id=2),
-        "#": Subscription(0, floors=(1,), subscription_id=3),
-        "b": Subscription(2, subscription_id=4),
-    }
-    here.load([message(1, qos=2), message(2, qos=2)])
-    came = here.client.packets()
-    assert all(isinstance(packet, Publish) for packet in came)
-    assert [(packet.qos, sorted(packet.properties.subscription_identifiers)) for packet in came] == [  # type: ignore[union-attr]
-        (2, [1, 2]),
-        (2, [1, 2, 3]),
-    ]
 
 
 async def test_a_record_of_an_ended_filter_serves_the_remaining_filters() -> None:

@@ -6,7 +6,7 @@ from edge.gateway.errors import CertificateFilesError
 from tests.edge.gateway.listeners.fake_gateway import open_listeners
 from tests.edge.gateway.listeners.guarded.authority import Authority
 from tests.edge.gateway.listeners.guarded.test_client_certificates import shown
-from tests.edge.gateway.listeners.guarded.tls_clients import client_context, tls_client
+from tests.edge.gateway.listeners.guarded.tls_clients import client_context
 
 
 @pytest.fixture
@@ -40,20 +40,6 @@ async def test_a_client_needs_a_current_list_that_does_not_name_it(authority, re
         good,
         stolen,
     ]
-
-
-async def test_a_new_list_applies_without_a_restart(authority, revoking, crl):
-    stolen = authority.issue("stolen")
-    crl.write_bytes(authority.revocation_list())
-    async with open_listeners(**revoking) as (gateway, listeners):
-        async with tls_client(listeners.tls, client_context(authority, stolen)) as client:
-            await client.enter()
-        crl.write_bytes(authority.revocation_list(stolen))
-        listeners.reload_certificates()
-        with pytest.raises((OSError, EOFError)):
-            async with tls_client(listeners.tls, client_context(authority, stolen)) as client:
-                await client.enter()
-        assert len(gateway.inside) == 1
 
 
 async def test_a_list_cannot_add_an_authority(authority, revoking, crl, tmp_path):

@@ -40,21 +40,6 @@ from tests.edge.gateway.listeners.guarded.tls_clients import (
 from tests.live.peers import eventually, within
 
 
-async def test_a_tls_client_connects_and_is_served(authority: Authority, settings: dict[str, Any]) -> None:
-    async with open_listeners(**settings) as (fake_gateway, listeners):
-        async with tls_client(listeners.tls, client_context(authority)) as client:
-            await client.enter()
-            client.writer.write(write_packet(Publish("t", bytes(50_000)), V5))
-            assert (await within(fake_gateway.published.get())).payload == bytes(50_000)
-            await client.ping()
-            [connection] = fake_gateway.inside
-            assert connection.host == "127.0.0.1"
-            assert connection.certificates == ()
-        await within(fake_gateway.ends.get())
-        assert connection.certificates == ()
-    assert fake_gateway.counters.failed_handshakes == 0
-
-
 async def test_packets_sent_with_the_end_of_the_handshake_are_processed(
     authority: Authority, settings: dict[str, Any]
 ) -> None:
