@@ -1,11 +1,13 @@
 """An in-memory server and client pair, and related test tools."""
 
 from dataclasses import replace
+from typing import Any
 
 from edge.mqtt.client import ClientConnection, ClientLimits
 from edge.mqtt.events import ConnectReceived, Event
 from edge.mqtt.inflight import Session
 from edge.mqtt.packets import Connect, Packet
+from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.server import ServerConnection, ServerLimits
 from edge.mqtt.writing import write_packet
@@ -71,6 +73,24 @@ def connected_server(
     server.accept()
     server.data_to_send()
     return server
+
+
+def resumed(
+    session: Session, version: ProtocolVersion = ProtocolVersion.V5, **properties: Any
+) -> ServerConnection:
+    """A server whose client has returned to this session. Its output begins with the CONNACK."""
+    server = ServerConnection(LIMITS, 0.0)
+    connect = Connect("c", version, clean_start=False, properties=Properties(**properties))
+    server.receive_data(packet_bytes(connect, version), 0.0)
+    server.events_received()
+    server.accept(True, session=session)
+    return server
+
+
+def receive(connection: ServerConnection | ClientConnection, *packets: Packet) -> list[Event]:
+    """The events that these packets from the peer cause."""
+    connection.receive_data(b"".join(packet_bytes(packet, connection.version) for packet in packets), 1.0)
+    return connection.events_received()
 
 
 def packet_bytes(packet: Packet, version: ProtocolVersion = ProtocolVersion.V5) -> bytes:

@@ -31,7 +31,7 @@ from edge.mqtt.packets import (
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode as R
-from tests.edge.mqtt.connection_pair import ConnectionPair, packet_bytes, sent
+from tests.edge.mqtt.connection_pair import ConnectionPair, packet_bytes, receive, sent
 
 V31, V311, V5 = ProtocolVersion
 
@@ -44,11 +44,6 @@ def connected_client(
     client.receive_data(packet_bytes(connack or ConnAck(), client.version), 0.0)
     assert isinstance(client.events_received()[0], ConnAckReceived)
     return client
-
-
-def receive(client: ClientConnection, *packets: Packet) -> list[object]:
-    client.receive_data(b"".join(packet_bytes(packet, client.version) for packet in packets), 1.0)
-    return list(client.events_received())
 
 
 def test_keep_alive_starts_with_the_connection_at_any_clock_value() -> None:

@@ -10,40 +10,23 @@ from edge.mqtt.events import (
     DeliveryCompleted,
     DeliveryDropped,
     DeliveryOutcome,
-    Event,
     PublishReceived,
 )
-from edge.mqtt.inflight import Session
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.packets import Connect, Disconnect, PubAck, PubComp, Publish, PubRec, PubRel
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode as R
 from edge.mqtt.server import ServerConnection, ServerLimits
-from tests.edge.mqtt.connection_pair import LIMITS, connected_server, packet_bytes, sent
+from tests.edge.mqtt.connection_pair import LIMITS, connected_server, packet_bytes, receive, resumed, sent
 from tests.edge.mqtt.test_reading import read_all
 
 V31, V311, V5 = ProtocolVersion
 MESSAGE = OutgoingMessage("a", b"x")
 
 
-def receive(server: ServerConnection, *packets: Publish | PubAck) -> list[Event]:
-    data = b"".join(packet_bytes(packet, server.version) for packet in packets)
-    server.receive_data(data, 1.0)
-    return server.events_received()
-
-
 def v5_server(**properties: Any) -> ServerConnection:
     return connected_server(V5, connect=Connect("c", V5, properties=Properties(**properties)))
-
-
-def resumed(session: Session, version: ProtocolVersion = V5, **properties: Any) -> ServerConnection:
-    server = ServerConnection(LIMITS, 0.0)
-    connect = Connect("c", version, clean_start=False, properties=Properties(**properties))
-    server.receive_data(packet_bytes(connect, version), 0.0)
-    server.events_received()
-    server.accept(True, session=session)
-    return server
 
 
 def after_connack(server: ServerConnection) -> bytes:

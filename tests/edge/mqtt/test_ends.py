@@ -7,7 +7,6 @@ import pytest
 from edge.mqtt.client import ClientConnection
 from edge.mqtt.errors import LocalProtocolError
 from edge.mqtt.events import ConnectionEnded, ConnectReceived, DeliveryCompleted
-from edge.mqtt.inflight import Session
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.packets import (
     ConnAck,
@@ -27,7 +26,7 @@ from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import FAILURE, ReasonCode
 from edge.mqtt.server import ServerConnection
 from edge.mqtt.states import State
-from tests.edge.mqtt.connection_pair import LIMITS, connected_server, packet_bytes, sent
+from tests.edge.mqtt.connection_pair import LIMITS, connected_server, packet_bytes, resumed, sent
 from tests.edge.mqtt.test_reading import read_all
 
 V311, V5 = ProtocolVersion.V3_1_1, ProtocolVersion.V5
@@ -152,9 +151,7 @@ def test_a_rejected_message_is_not_resent() -> None:
     assert refused >= FAILURE
     from_client = bytes.fromhex(f"40 03 0001 {refused:02x} 50 03 0002 {refused:02x}")
     server.receive_data(from_client, 1.0)
-    session: Session = server.session
-    again = asking_server(V5, Connect("c", V5, clean_start=False))
-    again.accept(True, session=session)
+    again = resumed(server.session)
     assert [packet[0] for packet in again.data_to_send()] == [0x20]
 
 

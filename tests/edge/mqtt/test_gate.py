@@ -3,13 +3,12 @@
 import pytest
 
 from edge.mqtt.events import DeliveryOutcome
-from edge.mqtt.inflight import Session
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.message import OutgoingMessage
-from edge.mqtt.packets import Connect, PubAck, Publish, PubRec, PubRel
+from edge.mqtt.packets import PubAck, Publish, PubRec, PubRel
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.server import ServerConnection
-from tests.edge.mqtt.connection_pair import connected_server, packet_bytes
+from tests.edge.mqtt.connection_pair import connected_server, receive, resumed
 from tests.edge.mqtt.test_reading import read_all
 
 V3_1_1, V5 = ProtocolVersion.V3_1_1, ProtocolVersion.V5
@@ -36,10 +35,6 @@ def publishes(server: ServerConnection) -> list[int]:
     return [int(packet.payload) for packet in packets if isinstance(packet, Publish)]
 
 
-def answer(server: ServerConnection, *packets: PubAck) -> None:
-    server.receive_data(b"".join(packet_bytes(packet, server.version) for packet in packets), 1.0)
-
-
 @pytest.mark.parametrize("version", [V3_1_1, V5])
 def test_gated_deliveries_are_released_in_order(version: ProtocolVersion) -> None:
     server, gate = connected_server(version), Counted(2)
@@ -47,7 +42,7 @@ def test_gated_deliveries_are_released_in_order(version: ProtocolVersion) -> Non
     outcomes = [server.deliver(OutgoingMessage("t", b"%d" % n), 1) for n in range(5)]
     assert outcomes == [DeliveryOutcome.SENT] * 2 + [DeliveryOutcome.QUEUED] * 3
     assert publishes(server) == [0, 1]
-    answer(server, PubAck(1), PubAck(2))  # the window has room, but the gate is closed
+    receive(server, PubAck(1), PubAck(2))  # the window has room, but the gate is closed
     assert publishes(server) == []
     assert not server.has_room
     gate.room = 2
@@ -66,7 +61,7 @@ def test_the_window_also_applies() -> None:
     for number in range(3):
         server.deliver(OutgoingMessage("t", b"%d" % number), 1)
     assert (publishes(server), gate.room) == ([0], 8)
-    answer(server, PubAck(1))
+    receive(server, PubAck(1))
     assert (publishes(server), gate.room) == ([1], 7)
 
 
@@ -85,19 +80,15 @@ def test_acknowledgements_and_releases_bypass_the_gate() -> None:
     server.deliver(OutgoingMessage("t", b"0"), 2)
     server.data_to_send()
     server.pace(Counted(0))
-    answer(server, PubRec(1))
+    receive(server, PubRec(1))
     assert read_all(server.data_to_send(), V5) == [PubRel(1)]
 
 
 def test_retransmissions_bypass_the_gate() -> None:
     first = connected_server()
     first.deliver(OutgoingMessage("t", b"0"), 1)
-    session: Session = first.session
-    second = ServerConnection(ServerLimits(), 0.0)
-    second.receive_data(packet_bytes(Connect("c", V5, clean_start=False), V5), 1.0)
-    session.outbound.pace(Counted(0))
-    second.accept(True, session=session)
-    assert publishes(second) == [0]
+    first.session.outbound.pace(Counted(0))
+    assert publishes(resumed(first.session)) == [0]
 
 
 def test_opening_after_a_close_sends_nothing() -> None:

@@ -8,7 +8,6 @@ from edge.mqtt.events import (
     DeliveryCompleted,
     DeliveryOutcome,
     DeliveryReceived,
-    Event,
     PublishReceived,
     ReleaseReceived,
 )
@@ -19,7 +18,7 @@ from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode as R
 from edge.mqtt.server import ServerConnection
-from tests.edge.mqtt.connection_pair import LIMITS, connected_server, packet_bytes, sent
+from tests.edge.mqtt.connection_pair import LIMITS, connected_server, packet_bytes, receive, sent
 from tests.edge.mqtt.test_reading import read_all
 
 V311, V5 = ProtocolVersion.V3_1_1, ProtocolVersion.V5
@@ -36,11 +35,6 @@ def kept_server(
     server.accept(True, session=session, is_persistent=True)
     server.data_to_send()
     return server
-
-
-def receive(server: ServerConnection, *packets: Publish | PubAck) -> list[Event]:
-    server.receive_data(b"".join(packet_bytes(packet, server.version) for packet in packets), 1.0)
-    return server.events_received()
 
 
 class TestDeliveries:

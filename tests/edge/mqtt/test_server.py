@@ -282,7 +282,7 @@ class TestTime:
     def test_outbound_and_partial_packets_do_not_reset_keep_alive(self) -> None:
         server = connected_server(V311, connect=Connect("c", keep_alive=2))
         for tenth in range(0, 29, 2):
-            server.deliver(_message(), 0)
+            server.deliver(OutgoingMessage("a", b"x"), 0)
             server.handle_timeout(tenth / 10)
         server.receive_data(b"\x30\x05\x00", 2.5)
         server.data_to_send()
@@ -519,7 +519,3 @@ def test_an_idle_connection_is_small() -> None:
     server = connected_server(V311)
     parts = [server, server._framer, server.session, server.session.inbound, server.session.outbound]
     assert sum(map(sys.getsizeof, parts)) <= 1_000
-
-
-def _message() -> OutgoingMessage:
-    return OutgoingMessage("a", b"x")

@@ -14,7 +14,7 @@ from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.server import ServerConnection
 from edge.mqtt.topic_aliases import SentAliases
-from tests.edge.mqtt.connection_pair import ConnectionPair, connected_server, packet_bytes, sent
+from tests.edge.mqtt.connection_pair import ConnectionPair, connected_server, packet_bytes, resumed, sent
 from tests.edge.mqtt.strategies import BOUNDED, topics
 from tests.edge.mqtt.test_reading import read_all
 
@@ -154,9 +154,7 @@ def test_aliases_are_reset_on_a_new_connection() -> None:
         server.deliver(OutgoingMessage("topic"), 1)
     assert named(sent_publishes(server)) == [("topic", 1), ("", 1)]
     for maximum, expected in ((1, [("topic", 1), ("", 1)]), (0, [("topic", None)] * 2)):
-        again = ServerConnection(ServerLimits(), 0.0)
-        again.receive_data(packet_bytes(allowing(maximum)), 0.0)
-        again.accept(True, session=server.session)
+        again = resumed(server.session, topic_alias_maximum=maximum)
         _connack, *publishes = read_all(again.data_to_send(), V5)
         assert named([each for each in publishes if isinstance(each, Publish)]) == expected
         assert all(isinstance(each, Publish) and each.dup for each in publishes)

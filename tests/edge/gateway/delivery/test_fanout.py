@@ -22,14 +22,13 @@ from edge.gateway.subscriptions.retained.order import LiveOrder
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.packets import Connect, Publish
 from edge.mqtt.protocol import ProtocolVersion
-from edge.mqtt.server import ServerConnection
 from sluicemq.contracts import routed_record
 from sluicemq.contracts.publish_record import PublishRecord, encode_headers
 from sluicemq.formats.headers import FILTER, ID
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.formats.topics import matches
 from sluicemq.telemetry.counters import Counters
-from tests.edge.mqtt.connection_pair import packet_bytes
+from tests.edge.mqtt.connection_pair import connected_server
 from tests.edge.mqtt.test_reading import read_all
 
 V5 = ProtocolVersion.V5
@@ -50,10 +49,8 @@ class FakeClient:
     def __init__(self, client_id: str, *, is_persistent: bool = False, window: int = 1_000) -> None:
         self.client_id = client_id
         self.is_persistent = is_persistent
-        self.core = ServerConnection(ServerLimits(maximum_in_flight=window), 0.0)
-        self.core.receive_data(packet_bytes(Connect(client_id, V5, clean_start=True), V5), 1.0)
-        self.core.accept()
-        self.core.data_to_send()
+        limits = ServerLimits(maximum_in_flight=window)
+        self.core = connected_server(V5, limits, Connect(client_id, V5), now=1.0)
 
     def changed(self) -> None:
         """There may be something to send."""

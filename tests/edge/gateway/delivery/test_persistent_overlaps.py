@@ -1,6 +1,5 @@
 """A persistent client with overlapping filters gets each message from the downlink or the log, never both."""
 
-import asyncio
 from collections.abc import Sequence
 from typing import cast
 
@@ -54,7 +53,7 @@ ORDERS = st.permutations(["a/b", "a/+", "a/#", "#", "+/b", "b"])
 
 
 @given(MESSAGES, HELD, ORDERS, ORDERS, st.integers(0, 8), st.integers(0, 40))
-def test_overlapping_filters_give_one_copy_across_both_paths(
+async def test_overlapping_filters_give_one_copy_across_both_paths(
     sent: list[Sent],
     held: dict[str, Subscription],
     first: list[str],
@@ -63,17 +62,6 @@ def test_overlapping_filters_give_one_copy_across_both_paths(
     behind: int,
 ) -> None:
     """A second router writes all from some message on once more; the log is some records ahead or behind."""
-    asyncio.run(check(sent, held, first, second, again, behind))
-
-
-async def check(
-    sent: list[Sent],
-    held: dict[str, Subscription],
-    first: list[str],
-    second: list[str],
-    again: int,
-    behind: int,
-) -> None:
     client = KeptClient()
     here = Setting(cast(FakeClient, client))
     for filter, subscription in held.items():

@@ -10,22 +10,19 @@ from edge.gateway.delivery.fanout import Fanout
 from edge.gateway.delivery.share_returner import ShareReturner
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.mqtt.limits import ServerLimits
-from edge.mqtt.packets import Connect, Disconnect
+from edge.mqtt.packets import Disconnect
 from edge.mqtt.protocol import ProtocolVersion
-from edge.mqtt.server import ServerConnection
 from sluicemq.contracts.shared_record import encode_headers
 from sluicemq.telemetry.counters import Counters
 from tests.edge.gateway.delivery.devices.client import message_headers
-from tests.edge.mqtt.connection_pair import packet_bytes
+from tests.edge.mqtt.connection_pair import connected_server, packet_bytes
 
 GROUP, V5 = "$share/g/a", ProtocolVersion.V5
 
 
 @pytest.mark.parametrize("is_closed", [False, True], ids=["full", "closed"])
 async def test_all_but_sent_qos_2_returns(is_closed):
-    core = ServerConnection(ServerLimits(maximum_in_flight=1, maximum_queued=2), 0.0)
-    core.receive_data(packet_bytes(Connect("c", V5, clean_start=True), V5), 1.0)
-    core.accept()
+    core = connected_server(limits=ServerLimits(maximum_in_flight=1, maximum_queued=2))
     member, link, counters = Mock(core=core, is_persistent=False, held_messages=None), Mock(), Counters()
     local, returner = LocalSubscriptions(), ShareReturner(link, counters)
     local.add(member, GROUP, Subscription(2))

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import Producer
 
 from admin.node.combined import Gateway
 from edge.mqtt.properties import Properties
@@ -15,6 +15,7 @@ from sluicemq.contracts import subscription_record
 from sluicemq.contracts.kafka_topics import subscription_partition
 from sluicemq.contracts.subscription_record import DEVICE_KIND, NODE_KIND
 from sluicemq.kafka_io.records import record_headers
+from tests.coordinator.publishing.test_batch_publisher import records
 from tests.edge.gateway.subscriptions.test_auto_subscribe_on_kafka import SubscriptionLog
 from tests.live.peers import V5, Peer, eventually, within
 from tests.nodes import Cluster, Starting
@@ -52,22 +53,8 @@ def write(cluster: Cluster, record: subscription_record.SubscriptionRecord) -> N
 
 def routes_of_last_publish(cluster: Cluster) -> bytes:
     """The pending routes that the publisher's gateway attached; no router runs here."""
-    consumer = Consumer(
-        {"bootstrap.servers": cluster.kafka, "group.id": "test", "enable.partition.eof": True}
-    )
-    consumer.assign([TopicPartition(cluster.topics.publishes, number, 0) for number in range(3)])
-    found = b""
-    ends = 0
-    while ends < 3:
-        message = consumer.poll(1.0)
-        if message is None:
-            continue
-        if message.error() is not None:
-            ends += 1
-        elif message.key() == b"a/b":
-            found = dict(record_headers(message)).get("routes") or b""
-    consumer.close()
-    return found
+    *_, last = (record for record in records(cluster, cluster.topics.publishes) if record.key() == b"a/b")
+    return dict(record_headers(last)).get("routes") or b""
 
 
 @pytest.mark.parametrize("kind", [DEVICE_KIND, NODE_KIND])

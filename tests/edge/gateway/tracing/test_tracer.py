@@ -32,6 +32,15 @@ class Trace:
         return [step["step"] for step in self.steps]
 
 
+def fan_out(trace, *clients):
+    """Deliver one QoS 0 message of the publisher `p` to these clients."""
+    setting = Setting(*clients)
+    for client in clients:
+        setting.subscribe(client.client_id, "a", Subscription(0))
+    setting.tracing.active = trace.tracer
+    setting.take(Sent((0, 1), "a", 0), "a")
+
+
 def inbound(client_id, topic):
     return InboundMessage(topic, b"secret", 1, False, [], client_id)
 
@@ -104,32 +113,21 @@ async def test_a_delivery_and_its_acknowledgement() -> None:
 
 async def test_deliveries_to_a_traced_client_are_traced() -> None:
     trace = Trace(TraceSwitch("t", "c1", None, 1))
-    setting = Setting(FakeClient("c1"), FakeClient("c2"))
-    for client in ("c1", "c2"):
-        setting.subscribe(client, "a", Subscription(0))
-    setting.tracing.active = trace.tracer
-    setting.take(Sent((0, 1), "a", 0), "a")
+    fan_out(trace, FakeClient("c1"), FakeClient("c2"))
     assert [(step["step"], step.get("client")) for step in trace.steps] == [("routed", None), ("sent", "c1")]
 
 
 async def test_a_traced_publishers_message_is_followed_to_all_receivers() -> None:
     trace = Trace(TraceSwitch("t", "p", None, 1))
-    setting = Setting(FakeClient("c1"), FakeClient("c2"))
-    for client in ("c1", "c2"):
-        setting.subscribe(client, "a", Subscription(0))
-    setting.tracing.active = trace.tracer
-    setting.take(Sent((0, 1), "a", 0), "a")
+    fan_out(trace, FakeClient("c1"), FakeClient("c2"))
     assert [step.get("client") for step in trace.steps] == [None, "c1", "c2"]
 
 
 async def test_unselected_messages_are_not_traced() -> None:
     trace = Trace(TraceSwitch("t", "nobody", "other/#", 1))
-    setting = Setting(FakeClient("c1"))
-    setting.subscribe("c1", "a", Subscription(0))
-    setting.tracing.active = trace.tracer
-    setting.take(Sent((0, 1), "a", 0), "a")
+    fan_out(trace, client := FakeClient("c1"))
     assert trace.steps == []
-    assert len(setting.clients["c1"].publishes()) == 1
+    assert len(client.publishes()) == 1
 
 
 def test_a_persistent_clients_message() -> None:
@@ -156,10 +154,7 @@ async def test_rejected_and_undelivered_messages_are_traced() -> None:
     ]
     slow = FakeClient("c1")
     slow.is_slow = True
-    setting = Setting(slow)
-    setting.subscribe("c1", "a", Subscription(0))
-    setting.tracing.active = trace.tracer
-    setting.take(Sent((0, 1), "a", 0), "a")
+    fan_out(trace, slow)
     assert trace.kinds()[1:] == ["routed", "dropped"]
     assert trace.steps[-1]["reason"] == "slow"
 

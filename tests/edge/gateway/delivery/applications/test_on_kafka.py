@@ -88,11 +88,8 @@ class Router:
     def write(self, count: int) -> list[int]:
         """Write messages; returns their numbers."""
         numbers = list(range(self._next, self._next + count))
-        for number in numbers:
-            headers: Any = message_headers((0, self._source + number), 1, TOPIC, TOPIC)
-            self._producer.produce(self._topic, b"%d" % number, b"0", headers=headers)
+        self.repeat(*numbers)
         self._next += count
-        assert self._producer.flush(30) == 0
         return numbers
 
     def repeat(self, *numbers: int) -> None:

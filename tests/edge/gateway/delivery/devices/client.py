@@ -15,7 +15,7 @@ from sluicemq.contracts import routed_record
 from sluicemq.contracts.persisted_record import Message
 from sluicemq.contracts.publish_record import MessageProperties, PublishRecord, encode_headers
 from sluicemq.formats.headers import FILTER, ID, Headers
-from tests.edge.mqtt.connection_pair import packet_bytes
+from tests.edge.mqtt.connection_pair import packet_bytes, receive
 from tests.edge.mqtt.test_reading import read_all
 
 LIMITS = ServerLimits(maximum_in_flight=10)
@@ -40,7 +40,8 @@ class FakeConnection:
         connect = Connect(
             client_id, version, clean_start=False, properties=Properties(receive_maximum=receive_maximum)
         )
-        self._receive(connect)
+        self.core.receive_data(packet_bytes(connect, version), 1.0)
+        self.core.events_received()
         self.core.accept(True, is_persistent=True)
         self.core.data_to_send()
         self.subscriptions: dict[str, Subscription] = {"a": Subscription(2)}
@@ -76,21 +77,9 @@ class FakeConnection:
 
     def answer(self, *packets: Packet) -> Iterator[DeliveryCompleted | DeliveryReceived]:
         """Send from the client; returns the events for the feed."""
-        self._receive(*packets)
-        for event in self.core.events_received():
+        for event in receive(self.core, *packets):
             if isinstance(event, DeliveryCompleted | DeliveryReceived):
                 yield event
-
-    def _receive(self, *packets: Packet) -> None:
-        self.core.receive_data(
-            b"".join(packet_bytes(packet, packet_version(packet, self.core)) for packet in packets), 1.0
-        )
-        if any(isinstance(packet, Connect) for packet in packets):
-            self.core.events_received()
-
-
-def packet_version(packet: Packet, core: ServerConnection) -> ProtocolVersion:
-    return packet.version if isinstance(packet, Connect) else core.version
 
 
 def message_headers(
