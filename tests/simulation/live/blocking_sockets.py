@@ -1,12 +1,10 @@
 """Blocking calls on the simulation's sockets, as far as the tests' own clients and paho need them. No node does."""
 
 import os
-import select
+import selectors
 import socket
-from collections import defaultdict
 from selectors import EVENT_READ, EVENT_WRITE
 
-from tests.simulation.machine.scheduler import scheduler
 from tests.simulation.machine.sockets import Selector, Socket
 
 
@@ -36,36 +34,27 @@ class BlockingSocket(Socket):
         except BlockingIOError:
             if not self._is_blocking:
                 raise
-        _select([], [self], [])
+        _wait_for(self, EVENT_WRITE)
         if code := self.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
             raise OSError(code, os.strerror(code))
 
     def accept(self):
         if self._is_blocking:
-            _select([self], [], [])
+            _wait_for(self, EVENT_READ)
         return super().accept()
 
     def sendall(self, data):
         while data:
-            _select([], [self], [])
+            _wait_for(self, EVENT_WRITE)
             data = data[self.send(data) :]
 
 
-def _select(reading, writing, _failing, timeout=None):
-    wanted, selector = defaultdict(int), Selector()
-    for event, sockets in (EVENT_READ, reading), (EVENT_WRITE, writing):
-        for opened in sockets:
-            wanted[opened] |= event
-    for opened, events in wanted.items():
-        selector.register(opened, events)
-    began_at = scheduler.now
-    while not (ready := selector.select(timeout)):
-        if timeout is not None and scheduler.now - began_at >= timeout:
-            break
-    readable = [key.fileobj for key, events in ready if events & EVENT_READ]
-    writable = [key.fileobj for key, events in ready if events & EVENT_WRITE]
-    return readable, writable, []
+def _wait_for(opened, event):
+    with Selector() as selector:
+        selector.register(opened, event)
+        while not selector.select():
+            pass
 
 
 def install():
-    socket.socket, select.select = BlockingSocket, _select
+    socket.socket, selectors.PollSelector = BlockingSocket, Selector
