@@ -10,7 +10,6 @@ from types import SimpleNamespace
 
 from admin.clients.errors import ClusterTimeoutError, NotReadyError
 from admin.cluster.questions import Questions
-from admin.cluster.states import ALIVE
 from coordinator.fencing import node_transactional_id
 from edge.client import Client, ConnectionLostError
 from edge.mqtt.packets import Connect, Subscription
@@ -491,9 +490,7 @@ async def inquiries(stage, random):
     """An operator traces clients, and asks any node about them, whatever state they are in."""
     context, topics = stage.context, stage.cluster.topics
     reports = [GatewayState(name, 0, 5.0, "", 0) for name in context.history.nodes]
-    running = SimpleNamespace(
-        gateways=lambda: [(state, SimpleNamespace(liveness=ALIVE)) for state in reports]
-    )
+    running = SimpleNamespace(running_nodes=lambda: reports)
     questions, writer = Questions(KAFKA_ADDRESS, topics, running), Writer(KAFKA_ADDRESS)
 
     def inquire(node, client_id):
