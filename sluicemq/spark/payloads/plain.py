@@ -12,7 +12,6 @@ import itertools
 import re
 from collections.abc import Iterable
 from functools import reduce
-from os.path import commonprefix
 
 from pyspark.sql import types as T  # noqa: N812 - the conventional alias
 
@@ -115,7 +114,7 @@ def _in_order(fields: list[T.StructField]) -> str:
 def _one_of(names: Iterable[str]) -> str:
     """Alternatives that share their prefixes and endings, so that a key is not compared with each name."""
     ordered = sorted(set(names))
-    shared = commonprefix(ordered)  # noqa: RUF071 - these are no paths
+    shared = _shared_prefix(ordered)
     if len(ordered) < 2:
         return re.escape(shared)
     branches = itertools.groupby((name[len(shared) :] for name in ordered), lambda rest: rest[:1])
@@ -126,3 +125,8 @@ def _one_of(names: Iterable[str]) -> str:
             initials[ending] = initials.get(ending, "") + re.escape(initial)
     options = [f"[{some}]{ending}" for ending, some in initials.items()]
     return f"{re.escape(shared)}(?:{'|'.join(options)}{'|' if shared in ordered else ''})"
+
+
+def _shared_prefix(names: Iterable[str]) -> str:
+    columns = itertools.takewhile(lambda column: len(set(column)) == 1, zip(*names, strict=False))
+    return "".join(column[0] for column in columns)
