@@ -17,6 +17,7 @@ from sluicemq.configuration.integrations.kafka import ToKafka
 from sluicemq.contracts import state_record
 from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
 from sluicemq.kafka_io import KafkaConnection
+from sluicemq.kafka_io.settings_log import SettingsLog
 from tests.job_process import kill_jvm
 from tests.routing.broker import Broker
 from tests.sinks.process import sink_process
@@ -55,6 +56,7 @@ def own(kafka, unique):
     topics = KafkaTopics(unique("t"))
     broker, needed = Broker(kafka.bootstrap, topics), (topics.publishes, topics.inbox, topics.states)
     broker.create(*(topic for topic in topics.shared(publish_partitions=3) if topic.name in needed))
+    SettingsLog(kafka.bootstrap, topics).write_version()
     return broker
 
 
