@@ -1,8 +1,6 @@
 """The plan: publishes ⋈ routes → routed records. The same for batch and stream, and for each trigger.
 
-Spark's generated code buffers all rows that one input row yields, each with a copy of the payload. An operator that has
-a lambda is left out of that code, and yields one row at a time. So every operator that multiplies rows must have a
-lambda (I24): the generators of rules and of candidates, and the join.
+Every operator that multiplies rows must yield one at a time: see sluicemq.router_steps.columns.row_by_row.
 """
 
 from collections.abc import Collection, Mapping, Sequence

@@ -100,7 +100,6 @@ def hand_back(publishes: DataFrame, digest: Column, kafka_topic: str) -> DataFra
     returned = _row(F.concat(F.lit(KAFKA_ONLY), topic), value, headers, route)
 
     rows = F.array(F.when(~is_moved & is_new_message, delivered), F.when(is_moved | is_to_retain, returned))
-    # With a lambda, so that only one row is in memory at a time (routing.pipeline).
     return publishes.select(F.inline(F.filter(rows, lambda row: row.isNotNull())))
 
 

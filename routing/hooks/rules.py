@@ -23,6 +23,7 @@ from sluicemq.contracts.route_table import KAFKA
 from sluicemq.contracts.routed_record import RULE_STRIDE, RULES
 from sluicemq.formats.message_table import ROUTES_DDL
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
+from sluicemq.router_steps.columns.row_by_row import row_by_row
 from sluicemq.router_steps.publishes import has_room
 
 _FORM = "write SELECT … AS topic, … AS payload FROM messages WHERE …"
@@ -98,9 +99,8 @@ def _repeat_for_rules(messages: DataFrame, conditions: dict[str, Column]) -> Dat
     entries = [entry(_NO_RULE, F.lit(None))]
     for at, tested in enumerate(map(F.col, conditions)):
         entries.append(F.when(tested["value"] | tested["error"].isNotNull(), entry(at, tested["error"])))
-    listed = messages.withColumns(conditions).withColumn(_RULE, F.array(*entries))
-    # With a lambda, so that only one rule's output is in memory at a time (routing.pipeline).
-    return listed.withColumn(_RULE, F.explode(F.filter(_RULE, lambda made: made.isNotNull())))
+    listed = messages.withColumns(conditions).withColumn(_RULE, F.array_compact(F.array(*entries)))
+    return listed.withColumn(_RULE, F.explode(row_by_row(_RULE)))
 
 
 def _kafka_route(rule: Rule | None) -> Column:

@@ -1,6 +1,6 @@
 """The headers of a message's record: an array of struct<key: string, value: binary>, as in Spark's Kafka connector.
 
-`routes` is always the last, because searching with a lambda would disable code generation for the router's whole plan.
+`routes` is always the last, so that the router finds it without a search.
 """
 
 from __future__ import annotations

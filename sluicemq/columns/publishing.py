@@ -115,7 +115,7 @@ def message_headers(columns: list[str]) -> Column:
     headers = F.array(
         *(header(name.replace("_", "-"), value) for name, value in zip(plain, values, strict=True))
     )
-    if plain != ["qos", "retain"]:  # a lambda disables code generation
+    if plain != ["qos", "retain"]:  # before Spark 4.3, a lambda disables code generation
         headers = F.filter(headers, lambda header: header["value"].isNotNull())
     if "user_properties" not in columns:
         return headers

@@ -15,6 +15,7 @@ from sluicemq.router_steps.columns.candidates import (
     generic_candidate,
     split_shapes,
 )
+from sluicemq.router_steps.columns.row_by_row import row_by_row
 
 
 def shapes_of_routes(routes: DataFrame) -> list[Shape]:
@@ -30,7 +31,7 @@ def explode_candidates(publishes: DataFrame, shapes: Sequence[Shape]) -> DataFra
     in-band route. An in-band row has a kind, a node and a null route key, so the join passes it through; the others
     have a null node. A route that is both in-band and in the table can yield a duplicate, which the consumer drops.
 
-    The rows are made one at a time (routing.pipeline).
+    The rows are made one at a time.
     """
     columns = _columns(frozenset(shapes))
     kept = [name for name in publishes.columns if name != "hits"]
@@ -63,23 +64,19 @@ def _columns(shapes: frozenset[Shape]) -> _Columns:
         # Their keys are made after the generator, because an array would hold the topic once for each shape.
         nothing = F.lit(None)
         shape = F.col("shape")
-        rows = F.concat(
-            F.transform("found", lambda route: F.struct(route.alias("route"), nothing.alias("shape"))),
+        found = F.concat(
+            F.transform(found, lambda route: F.struct(route.alias("route"), nothing.alias("shape"))),
             F.transform(
                 fitting_shapes(topic, levels, generic),
                 lambda shape: F.struct(nothing.alias("route"), shape.alias("shape")),
             ),
         )
-        generator = F.inline(rows)
+        generator = F.inline(row_by_row("found"))
         kind = F.col("route.kind")
         node = F.col("route.node")
         filter = F.when(shape.isNull(), F.col("route.filter")).otherwise(generic_candidate(levels, shape))
     else:
-        # The lambda only keeps the generator out of generated code, and is never evaluated.
-        rows = F.when(F.size("found") > 0, F.col("found")).otherwise(
-            F.filter("found", lambda route: route.isNull())
-        )
-        generator = F.inline(rows).alias("filter", "hit_kind", "node")
+        generator = F.inline(row_by_row("found")).alias("filter", "hit_kind", "node")
         kind = F.col("hit_kind")
     unpacked = {"filter": filter, "route_key": F.when(node.isNull(), filter), "hit_kind": kind, "node": node}
     return _Columns(

@@ -12,6 +12,7 @@ from sluicemq.router_steps.candidates import explode_candidates, route_key
 from sluicemq.router_steps.columns.caching import built_once
 from sluicemq.router_steps.columns.fences import check_fence
 from sluicemq.router_steps.columns.headers import is_acknowledged, probing_node
+from sluicemq.router_steps.columns.row_by_row import interpreted
 
 _TABLE_COLUMNS = ("table_partition", "table_version")
 _COMPARED_HITS = 8
@@ -68,8 +69,8 @@ def join_routes(
 
 @built_once
 def _one_at_a_time() -> Column:
-    """True for every route. It has a lambda (routing.pipeline), and uses both sides so that it stays in the join."""
-    return F.col("table_kind").isNotNull() | F.exists(F.array("node"), lambda node: node.isNull())
+    """True for every route. It uses both sides, so that its interpreted part stays in the join."""
+    return F.col("table_kind").isNotNull() | (F.size(interpreted(F.array("node"))) > 0)
 
 
 @built_once

@@ -1,7 +1,7 @@
 """The record headers that the router reads and writes.
 
-The contracts fix their positions (`routes` is last, a probe's `node` first), because searching with a lambda would
-disable code generation for their operator. Only `qos` can be anywhere; it is looked up by name, if a route needs it.
+The contracts fix their positions (`routes` is last, a probe's `node` first), so that finding them needs no
+search. Only `qos` can be anywhere; it is looked up by name, if a route needs it.
 """
 
 from pyspark.sql import Column
