@@ -137,7 +137,13 @@ def test_manifests_match_the_kubernetes_schema(resource: Any) -> None:
 
 def test_kustomization_lists_all_required_manifests() -> None:
     listed = KUSTOMIZATION["resources"]
-    optional = {"coordinators.yaml", "edge.yaml", "integrations.yaml", "kafka-integrations.yaml"}
+    optional = {
+        "coordinators.yaml",
+        "edge.yaml",
+        "integrations.yaml",
+        "kafka-integrations.yaml",
+        "upgrade.yaml",
+    }
     assert {*listed, *TEMPLATES, *optional} == {path.name for path in MANIFESTS}
 
 

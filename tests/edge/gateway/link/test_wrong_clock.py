@@ -51,7 +51,7 @@ async def check_times(cluster, since_ms, payloads):
     messages = [publish_record.decode(record.key(), b"", record_headers(record)) for record in found.values()]
     dated += [message.properties.published_at_ms for message in messages]
     with open_cluster(ClusterSettings(cluster.kafka, cluster.topics.prefix)) as observed:
-        await eventually(lambda: observed.nodes == ["edge", "gw"], "the edge's state")
+        await eventually(lambda: list(observed.node_roles) == ["edge", "gw"], "the edge's state")
         edge, _ = nodes_of(observed.states.view)
     dated += [edge.at_ms, edge.started_at_ms]
     assert since_ms - 60_000 < min(dated) <= max(dated) < 1_000 * time.time() + 60_000
