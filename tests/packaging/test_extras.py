@@ -53,7 +53,7 @@ NEEDS = {
         "sluicemq/telemetry",
         "admin/cli",
     )
-    - {"sluicemq.stores.postgresql", "sluicemq.telemetry.jvm_signals"}
+    - {"sluicemq.stores.postgresql", "sluicemq.telemetry.jvm_signals", "sluicemq.telemetry.last_batch"}
     | {"sluicemq", "sluicemq.__main__"},
     "postgresql": ["sluicemq.stores.postgresql"],
     "mysql": ["pymysql"],

@@ -73,7 +73,7 @@ async def test_states_are_followed_and_forgotten(
     cluster.forget_node("gw1")
     assert list(cluster.node_roles) == []
     again = ObservedCluster(ClusterSettings(kafka.bootstrap, names.prefix))  # reads it from Kafka
-    assert again.nodes == []
+    assert not again.node_roles
     again.close()
 
 

@@ -14,7 +14,7 @@ from admin.integrations.kafka_check import check_kafka
 from admin.stack import kafka as embedded
 from sinks.integrations.job import STARTED
 from sluicemq.configuration.integrations.kafka import ToKafka
-from sluicemq.contracts import state_record
+from sluicemq.contracts import cluster_version, state_record
 from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
 from sluicemq.kafka_io import KafkaConnection
 from sluicemq.kafka_io.settings_log import SettingsLog
@@ -122,6 +122,7 @@ class Scenario:
         found = (
             state_record.decode(record.key, record.value)
             for record in self.own.records_so_far(self.own.topics.states)
+            if record.key != cluster_version.KEY
         )
         return {record.name: record for record in found}[name]
 
