@@ -11,6 +11,7 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 from tests.secured_kafka import ADMIN
 
 CLIENT_ID, CLIENT_SECRET, AUDIENCE = "gateway", "d41f0c77aa5e", "kafka"
+ISSUER = "provider"
 
 
 class IdentityProvider(ThreadingHTTPServer):
@@ -28,7 +29,8 @@ class _TokenHandler(BaseHTTPRequestHandler):
         form = self.rfile.read(int(self.headers["Content-Length"]))
         credentials = base64.b64decode(self.headers["Authorization"].split()[1]).decode()
         is_valid = credentials == f"{CLIENT_ID}:{CLIENT_SECRET}" and b"grant_type=client_credentials" in form
-        claims = {"sub": ADMIN, "aud": AUDIENCE, "iat": int(time.time()), "exp": int(time.time()) + 3_600}
+        now = int(time.time())
+        claims = {"sub": ADMIN, "iss": ISSUER, "aud": AUDIENCE, "iat": now, "exp": now + 3_600}
         token = jwt.encode(claims, jwt.Key.load(self.server.key, "RS256"), headers={"kid": "1"})
         body = json.dumps({"access_token": token} if is_valid else {"error": "invalid_client"}).encode()
         self.send_response(200 if is_valid else 401)
