@@ -6,7 +6,7 @@ import pytest
 
 from admin.stack.ports import free_ports
 from bench.certificates import CLIENT
-from tests.cluster.identity_provider import AUDIENCE, IdentityProvider
+from tests.cluster.identity_provider import AUDIENCE, ISSUER, IdentityProvider
 from tests.secured_kafka import BROKERS, secured_kafka
 
 _OAUTH = "org.apache.kafka.common.security.oauthbearer"
@@ -40,6 +40,7 @@ def secured_cluster(tmp_path_factory, identity_provider, mutual_tls_servers):
             f"{listener}.sasl.server.callback.handler.class": f"{_OAUTH}.OAuthBearerValidatorCallbackHandler",
             "sasl.oauthbearer.jwks.endpoint.url": jwks,
             "sasl.oauthbearer.expected.audience": AUDIENCE,
+            "sasl.oauthbearer.expected.issuer": ISSUER,
         }
 
     allow_jwks = f"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={jwks}"
