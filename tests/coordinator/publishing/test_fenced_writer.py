@@ -87,5 +87,5 @@ async def test_failed_transactions_are_resolved_and_only_superseded_writes_are_d
 
     published = [(record.value(), record.offset()) for record in records(cluster, topics.publishes)]
     assert published == [(b"1", first.offset), (b"2", second.offset), (b"3", third.offset)]
-    assert len(records(cluster, topics.session_requests)) == 2 * len(published)
+    assert len(records(cluster, topics.session_requests)) == len(published)
     assert [record.key() for record in records(cluster, topics.persisted)] == [b"staying"]

@@ -24,7 +24,7 @@ COMMANDS = {
 def sluicemq(tmp_path, monkeypatch, capsys):
     for name in ("gateway", "coordinator", "administration"):
         monkeypatch.setattr(f"admin.cli.{name}.configure_logs", Mock())
-    monkeypatch.setattr("admin.cli.administration.checked_connection", Mock())
+    monkeypatch.setattr("admin.cli.administration.cluster_connection", Mock())
     monkeypatch.setattr("sluicemq.kafka_io.clock_watch.ClockWatch", MagicMock())
     monkeypatch.setattr("admin.cli.up.STOP_SIGNALS", ())
     return Command(tmp_path, monkeypatch, capsys)
