@@ -7,7 +7,9 @@
     <conf name="connector" description="what PySpark needs besides its own jars to read and write Kafka"/>
   </configurations>
   <dependencies>
-    <dependency org="org.apache.kafka" name="kafka_2.13" rev="4.4.0" conf="broker->default"/>
+    <!-- Not 4.3.0 to 4.4.0, which can leave a transaction open for good after a crash (KAFKA-20734). A newer one must
+         pass tests/cluster/test_leaderless_transactions.py. -->
+    <dependency org="org.apache.kafka" name="kafka_2.13" rev="4.2.2" conf="broker->default"/>
     <!-- Without a binding of slf4j the broker would log nothing, not even that it has started. -->
     <dependency org="org.apache.logging.log4j" name="log4j-slf4j-impl" rev="2.26.1" conf="broker->default"/>
     <dependency org="org.apache.spark" name="spark-sql-kafka-0-10_2.13" rev="4.3.0" conf="connector->default">

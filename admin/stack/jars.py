@@ -30,7 +30,7 @@ from sluicemq.kafka_config.security import AwsIamLogin
 DESCRIPTION = Path(__file__).with_name("ivy.xml")
 _DELTA_DESCRIPTION = Path(__file__).with_name("ivy-delta.xml")
 _MSK_DESCRIPTION = Path(__file__).with_name("ivy-msk.xml")
-KAFKA_VERSION, SPARK_VERSION = "4.4.0", "4.3.0"
+KAFKA_VERSION, SPARK_VERSION = "4.2.2", "4.3.0"
 """As in `ivy.xml`."""
 SPARK_SERIES = "4.3"
 """The router and the sinks run on any of its patch releases."""

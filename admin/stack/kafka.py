@@ -58,7 +58,7 @@ group.initial.rebalance.delay.ms=0
 # A killed broker can register again only after its old session expires (9 s by default).
 broker.session.timeout.ms=3000
 broker.heartbeat.interval.ms=500
-# After a crash the broker starts loading its groups, loses leadership, regains it and loads them again. Kafka 4.4 takes
+# After a crash the broker starts loading its groups, loses leadership, regains it and loads them again. Kafka takes
 # a late end of the first load for that of the second, which can disable the groups. Small reads end the first in time.
 offsets.load.buffer.size=4096
 # Readers wait for the open transaction of a killed gateway until the broker notices its timeout.

@@ -1,4 +1,4 @@
-"""The main path on the oldest and newest versions that docs/installation.md names."""
+"""The main path on the oldest and newest versions that docs/installation.md recommends."""
 
 import asyncio
 import json
