@@ -14,7 +14,7 @@ JARS := $(VENV)/.jars
 # Tests start hundreds of Python processes. Without cached bytecode, each one compiles the source again.
 unexport PYTHONDONTWRITEBYTECODE
 .DEFAULT_GOAL := help
-.PHONY: help venv check lint types audit constraints format test test-simulation test-integration test-system test-ci test-long test-hosts simulate costs docs conformance screenshots demo bench chaos up cluster notebooks spark-wheel clean
+.PHONY: help venv check lint types audit constraints format test test-simulation test-integration test-system test-ci test-long test-hosts test-release simulate costs docs conformance screenshots demo bench chaos up cluster notebooks spark-wheel clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -58,14 +58,16 @@ test-integration: $(INSTALLED) $(JARS) ## Every feature on real servers, and wit
 test-system: $(INSTALLED) $(JARS) ## Failure, cluster, browser, upgrade and packaging tests
 	$(BIN)/python -m pytest -n $(WORKERS) --suite=system $(PYTEST_ARGS)
 
-test-ci: $(INSTALLED) $(JARS) ## The two above in one run, as CI does
-	$(BIN)/python -m pytest -n $(WORKERS) --suite=integration --suite=system $(PYTEST_ARGS)
+test-ci: $(INSTALLED) $(JARS) ## CI's part of the two above: this change's turn, and what it touches
+	$(BIN)/python -m pytest -n $(WORKERS) --suite=integration --suite=system --rotate $(PYTEST_ARGS)
 
 test-long: $(INSTALLED) $(JARS) ## The tests that do not fit into CI
 	$(BIN)/python -m pytest -n 2 --suite=long $(PYTEST_ARGS)
 
 test-hosts: $(INSTALLED) $(JARS) ## Run the deployment files on several test hosts and in containers (needs root)
 	$(BIN)/python -m pytest --suite=hosts --capture=no --verbose $(PYTEST_ARGS)
+
+test-release: check test test-simulation test-integration test-system test-long test-hosts ## Everything, before a release
 
 simulate: $(INSTALLED)-test ## Run the whole cluster in one process, under seeded faults
 	@$(BIN)/python -m tests.simulation $(SIMULATE_ARGS)

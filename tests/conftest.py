@@ -16,7 +16,7 @@ from admin.stack.kafka import running_kafka
 from sluicemq.identity.database import open_database
 from sluicemq.kafka_io import shared_clients
 from sluicemq.kafka_io.clients import new_admin
-from tests import jvm_names
+from tests import jvm_names, rotation
 from tests.conformance.collection import ALL_TESTS
 from tests.cpu_times import CpuTimes
 from tests.roles import edge_count, placements_of
@@ -147,6 +147,9 @@ def pytest_addoption(parser):
     parser.addoption("--all-roles", action="store_true", help="run live tests on every pair of gateway roles")
     parser.addoption("--real-stack", action="store_true", help="run simulated tests on a real stack")
     parser.addoption("--suite", action="append", choices=SUITES, help="run only this suite; repeatable")
+    parser.addoption(
+        "--rotate", action="store_true", help="run only this change's part; see tests/rotation.py"
+    )
     parser.addoption("--cpu-times", type=int, metavar="N", help="list the N tests that take the most CPU")
     parser.addoption(
         "--keep-hosts", action="store_true", help="reuse running test hosts, and leave them running"
@@ -171,6 +174,14 @@ def pytest_xdist_make_scheduler(config, log):
     return GroupScheduling(config, log)
 
 
+def _resting_areas(config):
+    return rotation.left_out_in(config.rootpath) if config.getoption("--rotate") else []
+
+
+def pytest_report_header(config):
+    return [f"left for another turn: {' '.join(area.tests)}" for area in _resting_areas(config)]
+
+
 def pytest_ignore_collect(collection_path, config):
     """`make test` lacks the packages that the other suites import."""
     return (config.getoption("--suite") == [QUICK] and has_no_quick_test(collection_path)) or None
@@ -181,7 +192,12 @@ def pytest_collection_modifyitems(config, items):
     """Select the suites, leave out what runs elsewhere, and put the slowest groups first."""
     config.stash[ALL_TESTS] = list(items)
     suites = config.getoption("--suite") or set(SUITES) - {HOSTS}
-    left_out = {item: None for item in items if suite_of(item) not in suites or not runs_here(item)}
+    resting = _resting_areas(config)
+
+    def is_selected(item):
+        return suite_of(item) in suites and runs_here(item) and rotation.area_of(item.nodeid) not in resting
+
+    left_out = {item: None for item in items if not is_selected(item)}
     config.hook.pytest_deselected(items=list(left_out))
     items[:] = [item for item in items if item not in left_out]
     if config.getoption("--reruns", None):  # It applies only to system tests.

@@ -34,6 +34,9 @@ GROUPS = [group for sequence in (*SEQUENCES, SENSITIVE) for group in sequence]
 _SENSITIVE_SCOPE = SENSITIVE[0]
 _SEEDS = ("tests/simulation/test_seeds.py", "tests/simulation/test_planted.py")
 """Their tests share nothing and take seconds, so any worker takes the next."""
+_WITH_ROUTER_FIXTURES = tuple(
+    f"tests/sluicemq/{package}/" for package in ("columns", "replay", "router_steps", "routes")
+)
 _FEW_TESTS = 2
 """xdist gives a worker more work when it has only this many tests left."""
 
@@ -43,6 +46,8 @@ def group_of(node_id):
     path = node_id.partition("::")[0]
     if path.startswith("tests/notebooks/"):  # They use the live tests' stack.
         return "tests/live/"
+    if path.startswith(_WITH_ROUTER_FIXTURES):
+        return "tests/routing/"
     return max(filter(path.startswith, GROUPS), key=len, default=path)
 
 

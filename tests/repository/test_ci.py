@@ -1,4 +1,4 @@
-"""Every CI run includes the tests of the main failures, the upgrade and the wheel."""
+"""Any four CI runs in a row include the tests of the main failures, the upgrade and the wheel."""
 
 import re
 import subprocess
@@ -46,7 +46,7 @@ REQUIRED = {
 """The beginnings of the tests' ids."""
 
 
-def test_ci_runs_its_suites_whole_and_unconditionally(pytestconfig):
+def test_only_the_rotation_leaves_tests_out(pytestconfig):
     script = (pytestconfig.rootpath / ".ci" / "run").read_text()
     assert re.findall(r"^make (test\S*) ", script, re.MULTILINE) == ["test", "test-ci"]
     assert re.search(r"make \S+ check test-simulation' &\nbackground=\$!", script)

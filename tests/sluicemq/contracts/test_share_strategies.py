@@ -94,7 +94,7 @@ def test_a_hash_depends_only_on_its_key() -> None:
     assert len(set(chosen(by_topic, candidates, same_topic))) == 1
     assert len(set(chosen(by_client, candidates, same_topic))) > 1
     assert len(set(chosen(by_topic, candidates, same_client))) > 1
-    # Pinned: a different hash would move every key during a rolling upgrade.
+    # Pinned: a different hash would move every key when a newer node takes over.
     assert chosen(by_topic, candidates, same_client[:8]) == list("cdaggefh")
 
 
