@@ -15,7 +15,7 @@ from sluicemq.identity.passwords import check_hash
 def test_each_device_needs_a_check_of_its_own(algorithm, monkeypatch):
     hashes = hashes_of(["fleet-0", "fleet-1", "fleet-2"], algorithm)
     stored = {user: BasicCredentials(name=user, username=user, password_hash=hashes[user]) for user in hashes}
-    provider = basic.BasicProvider(Mock(basic=lambda _, user: (1, [stored[user]])))
+    provider = basic.BasicProvider(Mock(basic=lambda _, user: [stored[user]]))
     monkeypatch.setattr(basic, "is_password", check := Mock(wraps=basic.is_password))
     for user, hashed in hashes.items():
         check_hash(hashed)

@@ -30,7 +30,7 @@ def supervisor_of(start, path, rollover_seconds, **more):
     def prepare(plan):
         return PreparedQuery(lambda: start(plan))
 
-    return Supervisor(prepare, lambda: None, "unused:9092", TOPICS, path, str(path), rollover_seconds, **more)
+    return Supervisor(prepare, lambda: None, "unused:9092", TOPICS, path, rollover_seconds, **more)
 
 
 @pytest.mark.parametrize("step", ["survey", "start", "query"])

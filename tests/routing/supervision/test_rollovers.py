@@ -28,9 +28,7 @@ class Router:
         monkeypatch.setattr("routing.supervision.planning.STALE_RECORDS", float("inf"))
         monkeypatch.setattr(announcer, "create_hooked_topic", lambda *_: None)
         monkeypatch.setattr(announcer, "announce_transformations", self.announce)
-        self.supervisor = Supervisor(
-            self.prepare, lambda: None, "unused:9092", TOPICS, path, None, 1e-9, path
-        )
+        self.supervisor = Supervisor(self.prepare, lambda: None, "unused:9092", TOPICS, path, 1e-9, path)
 
     def announce(self, _kafka, _topics, digest):
         self.events.append(f"announce {digest!r}")

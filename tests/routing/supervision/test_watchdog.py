@@ -29,9 +29,7 @@ class Router:
         monkeypatch.setattr("routing.supervision.watchdog.DrainBarrier", lambda *_: self.barrier)
         self.queues = MagicMock(**{"has_new_records.return_value": False})
         monkeypatch.setattr("routing.supervision.watchdog.QueueWatch", lambda *_: self.queues, raising=False)
-        self.supervisor = Supervisor(
-            None, None, "unused:9092", KafkaTopics(), path, str(path), query=object()
-        )
+        self.supervisor = Supervisor(None, None, "unused:9092", KafkaTopics(), path, query=object())
         self.watchdog = Watchdog(self.supervisor, self.exits.append, lambda: self.now)
         self.run(1, answers=True)
 
