@@ -21,6 +21,7 @@ from sluicemq.contracts import json_text, publish_record
 from sluicemq.contracts.overflow import NO_SETTLEMENT, Settlement
 from sluicemq.contracts.persisted_record import ACKNOWLEDGEMENTS, Event, EventKind, Message
 from sluicemq.contracts.retained_record import is_copy
+from sluicemq.contracts.sharing import SMALLEST_BODY
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.topics import SHARE_PREFIX
 
@@ -327,8 +328,8 @@ class PartitionBatch:
     """The store's position after the batch."""
     clients: Mapping[str, ClientChanges]
     """Changes by client id; clients without any are left out."""
-    smallest_body: int | None = None
-    """The store shares payloads and headers from this size on; None if the cluster writes format 1."""
+    smallest_body: int = SMALLEST_BODY
+    """The store shares payloads and headers from this size on."""
 
     @property
     def begins(self) -> int | None:
@@ -403,7 +404,7 @@ class PartitionFold:
         """Advance past malformed records or a gap in the log."""
         self.next_offset = max(self.next_offset, next_offset)
 
-    def batch(self, smallest_body: int | None = None) -> PartitionBatch:
+    def batch(self, smallest_body: int = SMALLEST_BODY) -> PartitionBatch:
         """The result. Do not use the fold afterwards."""
         changed = {client_id: changes for client_id, changes in self.clients.items() if changes}
         return PartitionBatch(

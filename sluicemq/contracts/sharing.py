@@ -7,6 +7,8 @@ import msgspec
 
 from sluicemq.contracts.cluster_settings import RecordedSetting, RecordedSettings
 
+SMALLEST_BODY = 1_024
+"""In bytes. A store needs about 200 for each reference to one."""
 _SETTING = "sharing"
 """The name of a recorded setting that replaces the defaults. Its value is a `Sharing` in JSON."""
 
@@ -18,8 +20,7 @@ class Sharing(msgspec.Struct, frozen=True, omit_defaults=True):
     """A filter with fewer gets no lists, because the sink handles single records faster."""
     longest_list: Annotated[int, msgspec.Meta(ge=2, le=1_000)] = 1_000
     """A forwarder distributes so many in a few milliseconds."""
-    smallest_body: Annotated[int, msgspec.Meta(ge=1)] = 1_024
-    """In bytes. A store needs about 200 for each reference to one."""
+    smallest_body: Annotated[int, msgspec.Meta(ge=1)] = SMALLEST_BODY
 
     @property
     def text(self) -> str:

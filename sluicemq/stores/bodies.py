@@ -42,7 +42,6 @@ class Entries:
     """The messages of a batch as a store keeps them. It shares what is large, and from a list or repeated."""
 
     def __init__(self, batch: PartitionBatch) -> None:
-        self._smallest = batch.smallest_body
         self._headers: dict[int, tuple[str, int | None]] = {}
         """The text and the expiry, by the `id` of the headers, which the recipients of a list share."""
         self._uses = Counter[str | bytes]()
@@ -53,7 +52,7 @@ class Entries:
             if (key := id(message.headers)) not in self._headers:
                 self._headers[key] = stored_headers.encode(message.headers), expires_at_ms(message.headers)
             for part in (self._headers[key][0], message.value):
-                if self._smallest is not None and len(part) >= self._smallest:
+                if len(part) >= batch.smallest_body:
                     self._uses[part] += 1 + message.is_listed
 
     def of(self, message: Message) -> tuple[Entry, int | None]:

@@ -3,7 +3,7 @@
 import json
 import random
 from collections import Counter
-from dataclasses import asdict, replace
+from dataclasses import asdict
 from unittest.mock import Mock
 
 import pytest
@@ -158,7 +158,7 @@ def test_every_transaction_equals_the_plain_fold_of_its_range(monkeypatch, seed)
     for written in store.batches:
         span = range(position.next_offset if position else 0, written.position.next_offset)
         plain = plain_fold(position, [row for row in rows if row["offset"] in span], expected)
-        assert replace(written, smallest_body=None) == plain
+        assert written == plain
         assert all(list(changes.added) == sorted(changes.added) for changes in written.clients.values())
         position = written.position
     assert position.next_offset == rows[-1]["offset"] + 1

@@ -1,5 +1,6 @@
 """Messages that share bodies read like any others, take their room once, and leave nothing behind (I25)."""
 
+import sys
 from contextlib import suppress
 from random import Random
 
@@ -74,7 +75,7 @@ def test_a_store_with_bodies_equals_one_without(reopen, clock, tmp_path, request
         if can_copy and chance.random() < 0.2:
             copy = faults.copy() if copy is None else faults.restore(copy)
         sink(store, log)
-        sink(plain, log, None)
+        sink(plain, log, sys.maxsize)
         assert queues(store) == queues(plain)
     assert bodies(store) > bodies(plain) == 0
     sink(store, [[cleared(len(log) + at, name)] for at, name in enumerate(CLIENTS)])
