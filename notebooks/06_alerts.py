@@ -126,9 +126,9 @@ received = [
     await asyncio.wait_for(anext(subscriber.messages), 180) for _ in closed[closed.celsius > limit].index
 ]
 got = pd.DataFrame({"topic": str(message.topic), **json.loads(message.payload)} for message in received)
-got.assign(minute=pd.to_datetime(got.minute)).plot.scatter(
-    "minute", "celsius", title="Alerts received over MQTT"
-)
+plt.scatter(pd.to_datetime(got.minute), got.celsius)
+plt.title("Alerts received over MQTT")
+plt.ylabel("°C")
 plt.show()
 got.sort_values("minute").head()
 
