@@ -106,7 +106,7 @@ FAULTS = {
         ],
         violates={Guarantee.RETAINED},
         needs=[{"racing_values"}, {"grow"}],
-        seed=70278,
+        seed=73972,
     ),
     "copy-ahead-of-router": PlantedFault(
         invariant="I9",
