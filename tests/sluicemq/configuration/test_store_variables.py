@@ -13,8 +13,8 @@ from tests.admin.cli.identity_command import Command
 URL = "redis://:hush@127.0.0.1:1"
 KAFKA = "--kafka 127.0.0.1:1"
 COMMANDS = {
-    f"gateway --node gw1 {KAFKA}": ("admin.node.server.run", lambda config: config.store),
-    f"coordinator --node c1 {KAFKA}": ("admin.node.server.run", lambda config: config.store),
+    f"gateway --node gw1 {KAFKA}": ("admin.cli.gateway.run", lambda config: config.store),
+    f"coordinator --node c1 {KAFKA}": ("admin.cli.coordinator.run", lambda config: config.store),
     f"admin {KAFKA}": ("admin.cli.administration._open_clients", lambda _kafka, _prefix, store: store),
     "up": ("admin.cli.up.embedded_stack", lambda options, _report: options.store),
 }
@@ -26,6 +26,7 @@ def sluicemq(tmp_path, monkeypatch, capsys):
         monkeypatch.setattr(f"admin.cli.{name}.configure_logs", Mock())
     monkeypatch.setattr("admin.cli.administration.cluster_connection", Mock())
     monkeypatch.setattr("sluicemq.kafka_io.clock_watch.ClockWatch", MagicMock())
+    monkeypatch.setattr("admin.cli.administration.exiting_on_other_version", MagicMock())
     monkeypatch.setattr("admin.cli.up.STOP_SIGNALS", ())
     return Command(tmp_path, monkeypatch, capsys)
 
