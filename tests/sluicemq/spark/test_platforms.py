@@ -51,6 +51,8 @@ def run_tests(version, api, keywords, root):
     if version.startswith(("3.", "4.0.")):
         # Their stateful pandas functions need an old pyarrow, which has no build for this Python.
         keywords = f"({keywords or 'test'}) and not stream_knows_the_births"
+    if version.startswith("3."):
+        keywords += " and not starts_after_the_births"
     # Older versions of PySpark use what Python and pandas have since deprecated.
     options = ["-q", "--tb=short", "-p", "no:cacheprovider", "-W", "ignore"]
     selection = ["--suite=integration", "--suite=long", f"--ignore={__file__}", "-k", keywords]
