@@ -1,6 +1,5 @@
 """Measures a JVM's heap and metaspace, and counts a Kafka broker's requests."""
 
-import re
 import shutil
 import subprocess
 from collections import Counter
@@ -10,7 +9,6 @@ from pathlib import Path
 
 from admin.stack.java import find_java
 
-_GENERATION = re.compile(r"^ *(?:def new|tenured) generation .*? used (\d+)K", re.M)
 """The output format of the serial collector, which the router uses."""
 _SECONDS_TO_ANSWER = 120.0
 """A heap of gigabytes takes seconds to collect."""
@@ -38,10 +36,11 @@ def kafka_requests(pid: int) -> Iterator[Callable[[], Counter[str]]]:
 
 
 def live_heap_bytes(pid: int) -> int | None:
-    """Heap usage after a full collection; None without `jcmd`."""
+    """Heap usage after a full collection, which leaves everything in the old generation; None without a JDK."""
     if not collect_garbage(pid):
         return None
-    return live_bytes(_jcmd(pid, "GC.heap_info") or "")
+    used = memory_areas(pid).get("old generation")
+    return None if used is None else int(used)
 
 
 def collect_garbage(pid: int) -> bool:
@@ -74,8 +73,3 @@ def _jcmd(pid: int, command: str) -> str | None:
         [program, str(pid), command], check=True, capture_output=True, text=True, timeout=_SECONDS_TO_ANSWER
     )
     return done.stdout
-
-
-def live_bytes(said: str) -> int:
-    """The used bytes of both generations, from the output of `jcmd PID GC.heap_info`."""
-    return 1024 * sum(map(int, _GENERATION.findall(said)))
