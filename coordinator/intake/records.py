@@ -125,9 +125,12 @@ def checked_headers(record: Message) -> RecordHeaders:
 
 def _session_record(record: LogRecord, node: str) -> LogRecord:
     """Session expiry and will delays count from an event's time, so that comes from the coordinator's clock."""
-    if (released := _single_release(record.value)) is not None:
+    try:
+        event = session_event.decode_event(record.value, record.headers)
+    except RecordError:
+        if (released := _single_release(record.value)) is None:
+            raise
         return record._replace(value=session_event.encode(released))
-    event = session_event.decode_event(record.value, record.headers)
     if isinstance(event, CommandGiven | QueuedLate) or getattr(event, "node", node) != node:
         raise RecordError("an edge may only report on its own connections")
     if isinstance(event, ConnectionEnded):
