@@ -7,6 +7,8 @@ from pathlib import Path
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.topic_overrides import TopicOverrides
 from sluicemq.kafka_config.connection import Kafka
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
 
 type Progress = Callable[[str], None]
 """Shows a line, such as `partition 2 of 4: 1,200 records`."""
@@ -36,3 +38,9 @@ class Cluster:
     """The `--checkpoint` folder of a router of release 9f661f1."""
     overrides: TopicOverrides | None = None
     """For new topics; None for those of `SLUICEMQ_TOPIC_CONFIG`."""
+
+    def read_states(self) -> dict[bytes, bytes]:
+        """The values that `tbmq.sys.state` has now, by key."""
+        topic = self.topics.states
+        records = RangeReader(self.kafka).latest(topic, 0, 0, Offsets(self.kafka).end(topic))
+        return {record.key() or b"": value for record in records if (value := record.value()) is not None}

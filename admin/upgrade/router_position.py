@@ -11,7 +11,6 @@ from sluicemq.contracts import typed_json
 from sluicemq.contracts.router_record import KEY, POSITIONS, PositionRecord
 from sluicemq.formats.errors import RecordError
 from sluicemq.kafka_io.offsets import Offsets
-from sluicemq.kafka_io.ranges import RangeReader
 from sluicemq.kafka_io.writing import Writer
 
 ROUTER_REPORT = b"router"
@@ -92,7 +91,5 @@ def _quarantine(file: Path) -> tuple[str, ...]:
 
 
 def _has_routed_without_standbys(cluster: Cluster) -> bool:
-    states = cluster.topics.states
-    records = RangeReader(cluster.kafka).latest(states, 0, 0, Offsets(cluster.kafka).end(states))
-    keys = {record.key() or b"" for record in records if record.value() is not None}
+    keys = cluster.read_states().keys()
     return ROUTER_REPORT in keys and not any(key.startswith(ROUTER_REPORT + b"/") for key in keys)

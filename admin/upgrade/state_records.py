@@ -11,8 +11,6 @@ from admin.upgrade.router_position import ROUTER_REPORT
 from sluicemq.contracts import typed_json
 from sluicemq.contracts.cluster_settings import KEY_PREFIX, RecordedSetting
 from sluicemq.formats.errors import RecordError
-from sluicemq.kafka_io.offsets import Offsets
-from sluicemq.kafka_io.ranges import RangeReader
 from sluicemq.kafka_io.settings_log import SettingsLog
 
 _FORMAT_SETTINGS = ("format-2", "format-3")
@@ -20,12 +18,7 @@ _FORMAT_SETTINGS = ("format-2", "format-3")
 
 def delete_unused_records(cluster: Cluster, progress: Progress) -> None:
     """The router's report without an id, and the settings that allowed each format."""
-    states = cluster.topics.states
-    unused = []
-    for record in RangeReader(cluster.kafka).latest(states, 0, 0, Offsets(cluster.kafka).end(states)):
-        key = record.key() or b""
-        if (value := record.value()) is not None and _is_unused(key, value):
-            unused.append(key)
+    unused = [key for key, value in cluster.read_states().items() if _is_unused(key, value)]
     if unused:
         SettingsLog(cluster.kafka, cluster.topics).append((key, None) for key in unused)
         progress(f"Deleted {counted(len(unused), 'record')}")
