@@ -11,7 +11,7 @@ import subprocess
 from typing import NamedTuple
 
 MOST_MINUTES = 30
-"""Of CPU. The rest of CI takes about 50 on a slow machine, so its two cores finish in under 45 minutes."""
+"""Of CPU. The rest of CI takes about 50 on a slow machine, so its two cores should finish in under 45 minutes."""
 
 
 class Area(NamedTuple):
