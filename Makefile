@@ -14,7 +14,7 @@ JARS := $(VENV)/.jars
 # Tests start hundreds of Python processes. Without cached bytecode, each one compiles the source again.
 unexport PYTHONDONTWRITEBYTECODE
 .DEFAULT_GOAL := help
-.PHONY: help venv check lint types audit constraints format test test-simulation test-integration test-system test-ci test-long test-hosts simulate costs docs conformance screenshots demo bench chaos up cluster notebooks spark-wheel clean
+.PHONY: help venv check lint types audit constraints format test test-simulation test-integration test-system test-ci test-long test-hosts test-release simulate costs docs conformance screenshots demo bench chaos up cluster notebooks spark-wheel clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -58,8 +58,8 @@ test-integration: $(INSTALLED) $(JARS) ## Every feature on real servers, and wit
 test-system: $(INSTALLED) $(JARS) ## Failure, cluster, browser, upgrade and packaging tests
 	$(BIN)/python -m pytest -n $(WORKERS) --suite=system $(PYTEST_ARGS)
 
-test-ci: $(INSTALLED) $(JARS) ## The two above in one run, as CI does
-	$(BIN)/python -m pytest -n $(WORKERS) --suite=integration --suite=system $(PYTEST_ARGS)
+test-ci: $(INSTALLED) $(JARS) ## CI's part of the two above: this change's turn, and what it touches
+	$(BIN)/python -m pytest -n $(WORKERS) --suite=integration --suite=system --rotate $(PYTEST_ARGS)
 
 test-long: $(INSTALLED) $(JARS) ## The tests that do not fit into CI
 	$(BIN)/python -m pytest -n 2 --suite=long $(PYTEST_ARGS)
@@ -67,10 +67,12 @@ test-long: $(INSTALLED) $(JARS) ## The tests that do not fit into CI
 test-hosts: $(INSTALLED) $(JARS) ## Run the deployment files on several test hosts and in containers (needs root)
 	$(BIN)/python -m pytest --suite=hosts --capture=no --verbose $(PYTEST_ARGS)
 
+test-release: check test test-simulation test-integration test-system test-long test-hosts ## Everything, before a release
+
 simulate: $(INSTALLED)-test ## Run the whole cluster in one process, under seeded faults
 	@$(BIN)/python -m tests.simulation $(SIMULATE_ARGS)
 
-costs: $(INSTALLED)-test ## Count the calls, Kafka records and requests that each operation costs
+costs: $(INSTALLED)-test ## Count the Kafka records, Kafka requests and store calls of each operation
 	@$(BIN)/python -m tests.simulation.costs $(COSTS_ARGS)
 
 docs: $(INSTALLED) ## Regenerate the references
@@ -93,7 +95,7 @@ bench: $(INSTALLED) $(JARS) ## Run the benchmarks and their baselines: table, JS
 	$(BIN)/python -m bench $(BENCH_ARGS)
 
 chaos: $(INSTALLED) $(JARS) ## Inject random faults under traffic, and check every delivery
-	$(BIN)/python -m bench.chaos $(CHAOS_ARGS)
+	$(BIN)/python -m tests.chaos $(CHAOS_ARGS)
 
 up: $(INSTALLED)-embedded,admin ## Run a full stack on ./data until Ctrl-C; UP_ARGS adds flags
 	@$(BIN)/sluicemq up --data data --kafka-port 9092 $(UP_ARGS)
@@ -112,7 +114,7 @@ clean: ## Remove .venv, build output and caches, except the shared jar cache
 $(BIN)/python:
 	@echo "Creating $(VENV)"
 	@found=; for python in "$(PYTHON)" python$(PYTHON_VERSION) python3 python; do \
-	  if [ -n "$$python" ] && "$$python" -c 'import sys; sys.exit(sys.version_info < (3, 14))' 2>/dev/null; \
+	  if [ -n "$$python" ] && "$$python" -c 'import sys; sys.exit(sys.version_info < (3, 15))' 2>/dev/null; \
 	  then found="$$python"; break; fi; done; \
 	if [ -z "$$found" ]; then echo "There is no Python $(PYTHON_VERSION) on PATH: install it (uv python install $(PYTHON_VERSION)), or name it with make PYTHON=/path/to/python." >&2; exit 1; fi; \
 	"$$found" -m admin.stack.java || exit 1; \

@@ -4,25 +4,25 @@ An existing Kafka topic is authoritative: it is in use, and its partition count 
 which topics should exist, and the filter behind each hashed topic name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from admin.cluster.downlinks import paused_if_allowed
-from admin.errors import AdminError
-from admin.kafka_errors import admin_errors
+from admin.errors import AdminError, reported_as
 from admin.kafka_topics import AUTOMATIC, TopicAdministration
-from contracts.application_shares import filter_of
-from contracts.kafka_topics import KafkaTopic, KafkaTopics, parse_topic_properties
-from contracts.shared_record import is_group
-from identity.changes import record_change
+from sluicemq.contracts.application_shares import filter_of
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics, parse_topic_properties
+from sluicemq.contracts.shared_record import is_group
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.topics import canonical_filter, validate_filter
+from sluicemq.identity.changes import record_change
+lazy from admin.cluster.downlinks import paused_if_allowed
+lazy from admin.kafka_errors import admin_errors
+lazy from sluicemq.identity.errors import EntryNotFoundError
+lazy from sluicemq.identity.shared_subscriptions import SharedSubscription
 
-if TYPE_CHECKING:  # the SQL libraries load only when a database is opened
-    from identity.shared_subscriptions import SharedSubscription, SharedSubscriptions
+if TYPE_CHECKING:  # a dataclass would resolve a lazy import, and load the SQL libraries
+    from sluicemq.identity.shared_subscriptions import SharedSubscriptions
 
 
 @dataclass(frozen=True)
@@ -87,11 +87,9 @@ def entity_topic(
     """
     if is_group(canonical_filter(filter)):
         raise AdminError(f"{filter} includes a share group: give only the filter; all groups use its topic.")
-    try:
+    with reported_as(AdminError, ContractError):
         validate_filter(filter)
         settings = parse_topic_properties(properties)
-    except ContractError as error:
-        raise AdminError(f"{error}.") from error
     return names.of_application_share(filter, partitions, settings)
 
 
@@ -206,8 +204,6 @@ class ShareEntities:
         """Record Kafka's partition count in the database, and report any change."""
         if self.stored is None:
             return
-        from identity.shared_subscriptions import SharedSubscription
-
         entity = SharedSubscription(filter, partitions)
         known = {subscription.filter: subscription for subscription in self.stored.list()}.get(filter)
         if known == entity:
@@ -220,8 +216,6 @@ class ShareEntities:
         """Delete a filter from the database; return whether it existed."""
         if self.stored is None:
             return False
-        from identity.errors import EntryNotFoundError
-
         try:
             self.stored.remove(filter)
         except EntryNotFoundError:

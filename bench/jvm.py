@@ -1,21 +1,15 @@
-"""Measures a JVM's heap, its metaspace and its resident memory over time, and counts a Kafka broker's requests."""
+"""Measures a JVM's heap and metaspace, and counts a Kafka broker's requests."""
 
-import re
 import shutil
 import subprocess
-import threading
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-import psutil
-
 from admin.stack.java import find_java
 
-_GENERATION = re.compile(r"^ *(?:def new|tenured) generation .*? used (\d+)K", re.M)
 """The output format of the serial collector, which the router uses."""
-_CLASS = re.compile(r"^ *\d+: +\d+ +(\d+) +(\S+)", re.M)
 _SECONDS_TO_ANSWER = 120.0
 """A heap of gigabytes takes seconds to collect."""
 _COUNTED_TWICE = ("FetchConsumer", "FetchFollower", "AddPartitionsToTxnVerification")
@@ -42,10 +36,11 @@ def kafka_requests(pid: int) -> Iterator[Callable[[], Counter[str]]]:
 
 
 def live_heap_bytes(pid: int) -> int | None:
-    """Heap usage after a full collection; None without `jcmd`."""
+    """Heap usage after a full collection, which leaves everything in the old generation; None without a JDK."""
     if not collect_garbage(pid):
         return None
-    return live_bytes(_jcmd(pid, "GC.heap_info") or "")
+    used = memory_areas(pid).get("old generation")
+    return None if used is None else int(used)
 
 
 def collect_garbage(pid: int) -> bool:
@@ -70,12 +65,6 @@ def used_areas(said: str) -> dict[str, float]:
     return {area: 1024 * float(kib) for area, kib in found.items() if kib != "-"}
 
 
-def largest_classes(pid: int, count: int = 6) -> dict[str, int]:
-    """The shallow heap bytes of the `count` largest classes."""
-    found = _CLASS.findall(_jcmd(pid, "GC.class_histogram") or "")
-    return {name: int(size) for size, name in found[:count]}
-
-
 def _jcmd(pid: int, command: str) -> str | None:
     program = shutil.which("jcmd")
     if program is None:
@@ -84,44 +73,3 @@ def _jcmd(pid: int, command: str) -> str | None:
         [program, str(pid), command], check=True, capture_output=True, text=True, timeout=_SECONDS_TO_ANSWER
     )
     return done.stdout
-
-
-def live_bytes(said: str) -> int:
-    """The used bytes of both generations, from the output of `jcmd PID GC.heap_info`."""
-    return 1024 * sum(map(int, _GENERATION.findall(said)))
-
-
-class SizeWatch(threading.Thread):
-    """Samples a process's memory until the block ends."""
-
-    def __init__(self, look: Callable[[int], int | None], pid: int, seconds_between: float) -> None:
-        """Watch a process.
-
-        Args:
-            look: `resident_bytes` or `live_heap_bytes`; a result of None is skipped.
-            pid: The process.
-            seconds_between: The sampling interval.
-        """
-        super().__init__(daemon=True)
-        self._look, self._pid, self._seconds_between = look, pid, seconds_between
-        self._over = threading.Event()
-        self.sizes: list[int] = []
-        """The samples in bytes, oldest first."""
-
-    def run(self) -> None:
-        """Sample until stopped."""
-        while not self._over.wait(self._seconds_between):
-            try:
-                size = self._look(self._pid)
-            except psutil.NoSuchProcess, subprocess.CalledProcessError:
-                return
-            if size is not None:
-                self.sizes.append(size)
-
-    def __enter__(self) -> SizeWatch:
-        self.start()
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self._over.set()
-        self.join()

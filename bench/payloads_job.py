@@ -15,8 +15,8 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 import sluicemq.spark as mqtt
-from bench.replay_job import timed
-from contracts.kafka_topics import KafkaTopics
+from bench.source_job import timed
+from sluicemq.contracts.kafka_topics import KafkaTopics
 
 PEER, SPARKPLUG = "from_json", "Sparkplug B"
 OTHER_CASE, QUOTED = "flat, names in another letter case", "flat, quoted numbers and ON"

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
 
+from admin.stack import sink
 from bench.load.process import ROOT
 
 _RESTART = re.compile(r"^(\S+) ended \(.*\); restart \d+", re.M)
@@ -33,16 +34,22 @@ class Up:
         return _RESTART.findall(self.error_log.read_text())
 
 
+def python_of(checkout: Path) -> Path:
+    """The interpreter that runs this checkout, or that `make venv` has set up for another."""
+    return Path(sys.executable) if checkout == ROOT else checkout / ".venv/bin/python"
+
+
 @contextmanager
 def running_up(
     data: Path,
     *flags: str,
     variables: Mapping[str, str] | None = None,
     source: Path = ROOT,
+    python: Path = Path(sys.executable),
     wrapper: Sequence[str] = (),
 ) -> Iterator[Up]:
     """Run it from a source tree, on free ports, until the block ends; raises `RuntimeError` if it is never ready."""
-    command = [*wrapper, sys.executable, "-m", "admin", "up", "--port", "0", "--data", str(data), *flags]
+    command = [*wrapper, str(python), "-m", "sluicemq", "up", "--port", "0", "--data", str(data), *flags]
     environment = {**os.environ, "PYTHONPATH": str(source), **(variables or {})}
     began_at = time.monotonic()
     error_log = data.with_suffix(".err")
@@ -62,6 +69,15 @@ def running_up(
                 up.wait(_SECONDS_TO_STOP)
             except subprocess.TimeoutExpired:
                 up.kill()  # its reaper ends the components
+
+
+def wait_for_sink(data: Path, old: int = 0) -> None:
+    """Wait for the sink's start mark after byte `old` of its log, since READY does not wait for the sink."""
+    log, deadline = data / "logs" / "sink.log", time.monotonic() + sink.SECONDS_TO_START
+    while sink.STARTED.encode() not in log.read_bytes()[old:]:
+        if time.monotonic() > deadline:
+            raise RuntimeError(f"the sink did not start: see {log}")
+        time.sleep(0.2)
 
 
 def _ready(output: IO[str], error_log: Path) -> dict[str, Any]:

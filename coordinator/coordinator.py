@@ -5,11 +5,9 @@ import time
 from collections.abc import Callable, Mapping
 from contextlib import AsyncExitStack
 
-from contracts.link.leases import ClusterInfo, DescribeCluster, Heartbeat, LeaseRenewed
-from contracts.wall_clock import epoch_ms
 from coordinator.config import CoordinatorConfig
 from coordinator.context import CoordinatorContext
-from coordinator.delayed.service import DelayedService
+from coordinator.delayed.scheduler import Scheduler
 from coordinator.forwarding.service import ForwardingService
 from coordinator.intake.service import Intake
 from coordinator.kafka_setup import essential_topics, prepare_kafka
@@ -22,9 +20,11 @@ from coordinator.sessions.service import SessionsService
 from coordinator.settings_check import SettingsCheck
 from coordinator.shares.applications.service import ApplicationShares
 from coordinator.subscriptions.service import SubscriptionService
-from kafkaio.clock_watch import ClockWatch
-from telemetry.announcements import announce
-from telemetry.background import watched
+from sluicemq.contracts.link.leases import ClusterInfo, DescribeCluster, Heartbeat, LeaseRenewed
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.kafka_io.clock_watch import ClockWatch
+from sluicemq.telemetry.announcements import announce
+from sluicemq.telemetry.background import watched
 
 _HEAD_START = 10.0  # the most seconds that background loads wait for sessions and shares
 
@@ -56,9 +56,9 @@ class Coordinator:
         self._settings = SettingsCheck(context)
         subscriptions = self.subscriptions = SubscriptionService(context)
         self.forwarding = ForwardingService(context, subscriptions.groups)
-        self.retained = RetainedService(context, lambda: subscriptions.tail.positions)
+        self.retained = RetainedService(context)
         publishing = self.publishing = PublishingService(context, subscriptions, self.retained)
-        self.delayed = DelayedService(context, publishing)
+        self.delayed = Scheduler(context, publishing.batch_publisher)
         self.application_shares = ApplicationShares(context, subscriptions.groups)
         sessions = self.sessions = SessionsService(context, subscriptions, publishing, self.forwarding)
         self.intake = Intake(context, subscriptions, publishing)
@@ -66,7 +66,7 @@ class Coordinator:
         checks = {
             "sessions": lambda: sessions.owner.worker.failure() or publishing.fenced.failure(),
             "shares": sessions.dispatcher.worker.failure,
-            "delayed": self.delayed.failure,
+            "delayed": self.delayed.worker.failure,
             "application_shares": self.application_shares.failure,
             "forwarding": self.forwarding.failure,
             "intake": self.intake.worker.failure,
@@ -94,7 +94,6 @@ class Coordinator:
 
         self._shutdown = AsyncExitStack()  # runs in reverse order
         self._shutdown.callback(self._clock.stop)
-        self._shutdown.callback(context.format.stop)
         self._shutdown.callback(context.topic_cache.stop)
         self._shutdown.callback(self._settings.stop)
         self._shutdown.callback(self.forwarding.close)
@@ -123,7 +122,6 @@ class Coordinator:
         await asyncio.to_thread(self._clock.create_topic)
         await asyncio.to_thread(self._clock.check)
         self._clock.start()
-        self.context.format.start()
         await asyncio.to_thread(self._settings.check_own, client_types or {})
         await asyncio.gather(asyncio.to_thread(self.context.topic_cache.start), self.subscriptions.load())
         await self._check_offsets(self.forwarding.used_offsets())
@@ -155,7 +153,7 @@ class Coordinator:
         deadline = time.monotonic() + _HEAD_START
         for worker in (self.sessions.owner.worker, self.sessions.dispatcher.worker):
             await asyncio.to_thread(worker.loaded.wait, deadline - time.monotonic())
-        self.delayed.start()
+        self.delayed.worker.start()
         try:
             await self.retained.start()
             await self.publishing.count_delayed()
@@ -169,8 +167,9 @@ class Coordinator:
 
     async def _stop_writers(self) -> None:
         """All at once, because each may have to wait for a poll."""
-        others = (self.delayed, self.forwarding, self.retained, self.publishing, self._monitoring)
-        await asyncio.gather(asyncio.to_thread(self.intake.stop), *(service.stop() for service in others))
+        blocking = (self.intake.stop, self.delayed.worker.stop)
+        others = (self.forwarding, self.retained, self.publishing, self._monitoring)
+        await asyncio.gather(*map(asyncio.to_thread, blocking), *(service.stop() for service in others))
         await self.application_shares.stop()
 
     async def _check_offsets(self, used: set[UsedOffset]) -> None:
@@ -184,13 +183,4 @@ class Coordinator:
         is_taken = peer.node in (self.sessions.liveness.members or ())
         has_store = self.forwarding.has_store
         packet_bytes = self.context.max_packet_size
-        answer(
-            ClusterInfo(
-                has_store,
-                packet_bytes,
-                is_taken,
-                epoch_ms(),
-                checks_settings=True,
-                compares_subscriptions=True,
-            )
-        )
+        answer(ClusterInfo(has_store, packet_bytes, is_taken, epoch_ms()))

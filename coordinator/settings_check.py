@@ -4,17 +4,17 @@ import asyncio
 from collections.abc import Mapping
 from contextlib import closing
 
-from configuration.cluster_settings import CLIENT_TYPES, parse_client_type
-from configuration.errors import ConfigurationError
-from contracts.cluster_settings import RecordedSetting
-from contracts.link.leases import CheckSettings, SettingsChecked
 from coordinator.context import CoordinatorContext
 from coordinator.services import Answer, Peer
-from kafkaio.agreement import Agreement
-from kafkaio.retried_batches import RetriedBatches
-from sluicemq.kafka.errors import KafkaIOError, SettingsConflictError
-from stores import open_store
-from stores.store_id import IdentifiedStore
+from sluicemq.configuration.cluster_settings import CLIENT_TYPES, parse_client_type
+from sluicemq.configuration.errors import ConfigurationError
+from sluicemq.contracts.cluster_settings import RecordedSetting
+from sluicemq.contracts.link.leases import CheckSettings, SettingsChecked
+from sluicemq.kafka_config.errors import KafkaIOError, SettingsConflictError
+from sluicemq.kafka_io.agreement import Agreement
+from sluicemq.kafka_io.retried_batches import RetriedBatches
+from sluicemq.stores import open_store
+from sluicemq.stores.store_id import IdentifiedStore
 
 _Request = tuple[Peer, CheckSettings, Answer]
 
@@ -41,7 +41,7 @@ class SettingsCheck:
             Agreement(self._context.settings_log),
         )  # the context has just read it
         has_database = config.database is not None
-        if (url := config.persistence_store) is None:
+        if not (url := config.store):
             self.store_id = agreement.join(config.node, client_types, None, has_database=has_database)
             return
         with closing(open_store(url, prefix=config.topic_prefix)) as opened:

@@ -18,30 +18,20 @@ from typing import TextIO
 from py4j.java_gateway import java_import  # type: ignore[import-untyped]
 from pyspark import SparkFiles
 from pyspark.sql import DataFrame, SparkSession
-from pyspark.sql.streaming.query import StreamingQuery
 
-from configuration.arguments import parse_configured
-from contracts.kafka_topics import KafkaTopics, validate_node
-from contracts.sizing import routes_in_broadcast
-from kafkaio import Kafka
-from kafkaio.arguments import add_kafka_options, parsed_kafka
-from kafkaio.format_watch import FormatWatch
 from routing.access import check_router_access
-from routing.connection_options import connection_options
-from routing.errors import HooksError, RoutingError
+from routing.errors import HooksError
 from routing.hooks.configuration import HooksConfiguration
 from routing.hooks.failure_log import FailureLog
 from routing.hooks.hooks import Hooks
 from routing.hooks.trials import HookTrials
+from routing.old_markers import drop_old_markers
 from routing.pipeline import route
 from routing.records import stream_publishes, write_records
 from routing.report_log import ReportLog
-from routing.routes.datasource import SHAPES_SEPARATOR, MqttRoutes, default_snapshot_dir
-from routing.routes.kafka import RouteLog
 from routing.shared_array import is_local
 from routing.size_guard import size_limits
 from routing.skipping import SkippedOffsets
-from routing.sources import register_sources
 from routing.supervision.election import Election
 from routing.supervision.heartbeats import Heartbeats
 from routing.supervision.hooks_file import HooksFile
@@ -53,18 +43,28 @@ from routing.supervision.requirements import Requirements
 from routing.supervision.router_stats import RouterStats
 from routing.supervision.supervisor import Supervisor
 from routing.supervision.survey import read_table
-from routing.transforms.drops import Keep, reported_to, uncounted
-from routing.transforms.old_markers import drop_old_markers
-from routing.transforms.routed import ReroutedRange
+from sluicemq.configuration.arguments import parse_configured
+from sluicemq.contracts.kafka_topics import KafkaTopics, validate_node
+from sluicemq.contracts.sizing import routes_in_broadcast
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.formats.topics import Shape
-from sluicemq.kafka.errors import KafkaIOError
-from telemetry.background import exiting_on_failure
-from telemetry.jvm_signals import JVM_ERRORS, forwarding_sigterm
-from telemetry.logs import configure_logs
-from telemetry.settings import TelemetrySettings, add_telemetry_options, parsed_telemetry
-from telemetry.spark_job import JVM_GONE, REPORT_FATAL_ERRORS, log_spark_errors
+from sluicemq.kafka_config.errors import KafkaIOError
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.arguments import add_kafka_options, parsed_kafka
+from sluicemq.kafka_io.version_check import check_version
+from sluicemq.router_steps.drops import Keep, reported_to, uncounted
+from sluicemq.router_steps.routed import ReroutedRange
+from sluicemq.routes.connection_options import connection_options
+from sluicemq.routes.datasource import SHAPES_SEPARATOR, MqttRoutes, default_snapshot_dir
+from sluicemq.routes.errors import RoutingError
+from sluicemq.routes.kafka import RouteLog
+from sluicemq.routes.sources import register_sources
+from sluicemq.telemetry.background import exiting_on_failure
+from sluicemq.telemetry.jvm_signals import JVM_ERRORS, forwarding_sigterm
+from sluicemq.telemetry.logs import configure_logs
+from sluicemq.telemetry.settings import TelemetrySettings, add_telemetry_options, parsed_telemetry
+from sluicemq.telemetry.spark_job import JVM_GONE, REPORT_FATAL_ERRORS, log_spark_errors
 
 STARTED = "ROUTER STARTED"
 """Printed once on standard output, when the router routes or is ready to take over."""
@@ -102,7 +102,6 @@ class Settings:
     """The parsed command line."""
 
     kafka: Kafka
-    checkpoint: str | None
     trigger: str
     batch_seconds: int
     topics: KafkaTopics
@@ -135,11 +134,6 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
     """Read the command line."""
     parser = argparse.ArgumentParser(prog="routing.job", description="Route MQTT messages to gateways.")
     add_kafka_options(parser)
-    parser.add_argument(
-        "--checkpoint",
-        metavar="DIR",
-        help="a checkpoint to migrate (docs/upgrading.md); read only if Kafka has no position yet",
-    )
     parser.add_argument(
         "--router-id",
         metavar="NAME",
@@ -197,7 +191,6 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
         parser.error(str(error))
     return Settings(
         kafka=parsed_kafka(parser, given),
-        checkpoint=given.checkpoint,
         trigger=given.trigger,
         batch_seconds=given.batch_seconds,
         topics=topics,
@@ -210,16 +203,10 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
     )
 
 
-def load_hooks(spark: SparkSession, settings: Settings) -> Hooks | None:
-    """Load and validate the hooks once, if any are configured; raises `HooksError`."""
-    file = watch_hooks(spark, settings)
-    return file.for_plan(QueryPlan()) if file else None
-
-
 def watch_hooks(
     spark: SparkSession, settings: Settings, failures: FailureLog | None = None
 ) -> HooksFile | None:
-    """Like `load_hooks`, but follow edits of the file, and report to `failures`."""
+    """Load and validate the hooks, if any; follow edits of the file, and report to `failures`. Raises `HooksError`."""
 
     def validate(configuration: HooksConfiguration) -> None:
         if any(lookup.format == MqttRoutes.name() for lookup in configuration.lookups):
@@ -234,13 +221,6 @@ def watch_hooks(
             )
 
     return HooksFile(settings.hooks_file, validate, failures) if settings.hooks_file else None
-
-
-def start_query(
-    spark: SparkSession, settings: Settings, plan: QueryPlan, hooks: Hooks | None = None
-) -> StreamingQuery:
-    """Start a generation's query."""
-    return prepare_query(spark, settings, plan, hooks).start()
 
 
 def prepare_query(
@@ -284,9 +264,7 @@ def prepare_query(
         missing=missing,
         keep=keep,
     )
-    checkpoint = plan.checkpoint or Path(
-        settings.checkpoint or SparkFiles.getRootDirectory(), str(generation.number)
-    )
+    checkpoint = plan.checkpoint or Path(SparkFiles.getRootDirectory(), str(generation.number))
     # A URI, because the cluster's default file system may not be the local one.
     writer = write_records(records, settings.kafka, checkpoint.absolute().as_uri(), plan.block_seconds)
     writer = writer.option("kafka.client.id", plan.producer_id)
@@ -338,7 +316,7 @@ def _read_routes(
         .option("snapshot_dir", str(settings.snapshot_dir))
         .option("shapes", join_shapes(plan.shapes))
         .option("skipped", " ".join(skipped))
-        .option("lists", plan.sharing.text if plan.sharing else "")
+        .option("lists", plan.sharing.text)
         .load()
     )
 
@@ -350,9 +328,7 @@ def _keep(plan: QueryPlan, settings: Settings, drop_log: ReportLog) -> Keep:
     return reported_to(topic) if can_drop and (topic := drop_log.prepare()) else uncounted
 
 
-def _supervisor(
-    spark: SparkSession, jvm: Jvm, settings: Settings, hooks: HooksFile | None, format: FormatWatch
-) -> Supervisor:
+def _supervisor(spark: SparkSession, jvm: Jvm, settings: Settings, hooks: HooksFile | None) -> Supervisor:
     def is_alive() -> bool:
         if not jvm.is_alive():
             supervisor.stop()  # an idle standby would not notice
@@ -371,7 +347,6 @@ def _supervisor(
         kafka=settings.kafka,
         topics=settings.topics,
         snapshot_dir=settings.snapshot_dir,
-        checkpoint=settings.checkpoint,
         rollover_seconds=settings.rollover_seconds,
         scratch=Path(SparkFiles.getRootDirectory()),  # in spark.local.dir; Spark removes it
         election=election,
@@ -380,7 +355,7 @@ def _supervisor(
         keep_warm=lambda plan: rehearse(spark, settings, plan),
         hooks=hooks,
         drop_log=drop_log,
-        sharing=format.sharing,
+        check_version=lambda: check_version(settings.kafka, settings.topics),
         stats=RouterStats(heap_mib=jvm.heap_mib(), most_routes=routes_in_broadcast(jvm.broadcast_bytes())),
         check_spark=Requirements(jvm, source.topic, source.partitions, settings.real_time_queries).check,
     )
@@ -407,8 +382,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
     except KafkaIOError as error:
         _write_line(sys.stderr, f"The router has not started: {error}")
         return 1
-    format = FormatWatch(settings.kafka, settings.topics)
-    format.start()  # it has the answer before Spark has started
     spark = SparkSession.builder.appName("sluicemq-router").config(map=_SPARK_SETTINGS).getOrCreate()
     # Each `select` looks this class up by its short name, which otherwise searches all jars a dozen times.
     java_import(spark._jvm, "org.apache.spark.api.python.PythonUtils")
@@ -422,7 +395,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     if hooks is not None:
         hooks.trials = HookTrials(spark, settings.kafka, settings.topics, lambda: hooks.configuration)
     jvm = Jvm(spark)
-    supervisor = _supervisor(spark, jvm, settings, hooks, format)
+    supervisor = _supervisor(spark, jvm, settings, hooks)
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: supervisor.stop())
     try:
@@ -455,7 +428,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
         )
         return 1
     finally:
-        format.stop()
         with contextlib.suppress(*JVM_ERRORS):
             spark.stop()
     return 0

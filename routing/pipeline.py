@@ -1,58 +1,35 @@
 """The plan: publishes ⋈ routes → routed records. The same for batch and stream, and for each trigger.
 
-Spark's generated code buffers all rows that one input row yields, each with a copy of the payload. An operator that has
-a lambda is left out of that code, and yields one row at a time. So every operator that multiplies rows must have a
-lambda (I24): the generators of rules and of candidates, and the join.
+Every operator that multiplies rows must yield one at a time: see sluicemq.router_steps.columns.row_by_row.
 """
 
 from collections.abc import Collection, Mapping, Sequence
-from typing import Protocol
 
-from pyspark.sql import Column, DataFrame
+from pyspark.sql import DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts.drop_record import MISSING_TOPIC, OVERSIZE
-from contracts.kafka_topics import KafkaTopics
-from routing.columns.caching import built_once
+from routing.hooks.hooks import Hooks
 from routing.size_guard import DEFAULT_LIMITS, SizeLimits, drop_oversize
-from routing.transforms.candidates import explode_candidates, route_key
-from routing.transforms.drops import Keep, uncounted
-from routing.transforms.publishes import has_room, read_publishes
-from routing.transforms.routed import ReroutedRange, address_records
-from routing.transforms.targets import join_routes
+from sluicemq.contracts.drop_record import MISSING_TOPIC, OVERSIZE
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 from sluicemq.formats.topics import Shape
-
-_COMPARED_HITS = 8
-"""For some seconds after a rollover, new routes are both in the table and in-band. Comparing a few spares Kafka and
-the consumers a second copy of each message; comparing thousands would take quadratic time."""
-
-
-class RouteHooks(Protocol):
-    """The interface of user-defined hooks (routing.hooks)."""
-
-    @property
-    def has_rules(self) -> bool:
-        """Whether any rules are configured."""
-
-    @property
-    def kafka_topics(self) -> frozenset[str]:
-        """The external Kafka topics that rules write to."""
-
-    def to_route(self, records: DataFrame, exact_guard: bool, hooked_topic: str) -> DataFrame:
-        """Like `read_publishes`, with the hooks applied. What needs a coordinator has a route to `hooked_topic`."""
+from sluicemq.router_steps.drops import Keep, uncounted
+from sluicemq.router_steps.publishes import has_room, read_publishes
+from sluicemq.router_steps.routed import ReroutedRange, address_records
+from sluicemq.router_steps.targets import find_targets
 
 
 def route(
     publishes: DataFrame,
     routes: DataFrame,
     shapes: Sequence[Shape],
-    topics: KafkaTopics,
-    generation: int,
+    topics: KafkaTopics = KafkaTopics(),  # noqa: B008 - it is frozen
+    generation: int = 0,
     quarantine: Collection[str] = (),
     exact_guard: bool = False,
-    hooks: RouteHooks | None = None,
+    hooks: Hooks | None = None,
     backlog: ReroutedRange | None = None,
     limits: SizeLimits = DEFAULT_LIMITS,
     fences_from: Mapping[int, int] | None = None,
@@ -63,7 +40,7 @@ def route(
 
     Args:
         publishes: Records of `tbmq.msg.all` with headers, as Spark's Kafka source gives them.
-        routes: The route table (contracts.route_table), as the `mqtt_routes` data source gives it.
+        routes: The route table (sluicemq.contracts.route_table), as the `mqtt_routes` data source gives it.
         shapes: The shapes of filters to look for. Routes of other shapes work only in-band.
         topics: The names of the Kafka topics.
         generation: The router's generation, for answers to probes.
@@ -89,7 +66,7 @@ def route(
         messages = hooks.to_route(publishes, exact_guard, topics.hooked)
         if limits.routed < LARGEST_RECORD_BYTES and not exact_guard:  # hooks apply only that limit
             messages = messages.where(has_room(False, limits.routed))
-        has_rules = hooks.makes_more if hasattr(hooks, "makes_more") else hooks.has_rules  # its earlier name
+        has_rules = hooks.has_rules
         kafka_topics = hooks.kafka_topics | {topics.hooked}
     if exact_guard:  # until then, the limit is above any gateway's
         # Measured once, but dropped after the join: without a target, nobody misses the message.
@@ -103,25 +80,5 @@ def route(
             records = keep(records, ~is_lost, MISSING_TOPIC)
         return drop_oversize(records, limits.rule_topics, keep if exact_guard else uncounted)
 
-    targets = _targets(messages, routes, shapes, kafka_topics, fences_from)
+    targets = find_targets(messages, routes, shapes, kafka_topics, fences_from)
     return address_records(targets, topics, generation, quarantine, has_rules, kafka_topics, backlog, drop)
-
-
-def _targets(
-    messages: DataFrame,
-    routes: DataFrame,
-    shapes: Sequence[Shape],
-    kafka_topics: Collection[str],
-    fences_from: Mapping[int, int] | None,
-) -> DataFrame:
-    candidates = explode_candidates(messages.withColumn("few_hits", _few_hits()), shapes)
-    return join_routes(candidates, routes, kafka_topics, fences_from, "few_hits", route_key())
-
-
-@built_once
-def _few_hits() -> Column:
-    return F.when(F.size("hits") <= _COMPARED_HITS, F.col("hits"))
-
-
-Hooking = RouteHooks
-"""Its name in earlier releases."""

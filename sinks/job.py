@@ -12,32 +12,28 @@ from functools import partial
 from pyspark.sql import SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 
-from configuration.arguments import parse_configured
-from contracts.kafka_topics import KafkaTopics
-from contracts.state_record import SESSION_SINK
-from kafkaio import Kafka
-from kafkaio.arguments import parsed_kafka
 from sinks.command_line import AVAILABLE_NOW, check_positive, named_topics, sink_parser
 from sinks.destination import Writer
 from sinks.log import stream_log
 from sinks.persisted.destination import PersistedDestination
 from sinks.persisted.records import COLUMNS, FETCH_BYTES
 from sinks.persisted.store import StoreSettings
-from sinks.running import PYTHON_WORKERS, STARTED, Sink, Source, run_sink, start_triggered
+from sinks.running import PYTHON_WORKERS, Sink, Source, run_sink, start_triggered
 from sinks.store_agreement import StoreAgreement
 from sinks.supervision import Supervisor
-from stores import DEFAULT_LIMITS, Limits
-from telemetry.settings import TelemetrySettings, parsed_telemetry
-
-__all__ = ["STARTED", "Settings", "main", "parse_arguments", "persisted_sink", "start_query"]
+from sluicemq.configuration.arguments import parse_configured
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.state_record import SESSION_SINK
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.arguments import parsed_kafka
+from sluicemq.stores import DEFAULT_LIMITS, Limits
+from sluicemq.telemetry.settings import TelemetrySettings, parsed_telemetry
 
 URL_VARIABLE = "SLUICEMQ_STORE"
 DEFAULT_INTERVAL_MS = 5_000
 """Longer is cheaper: a message acknowledged within its batch is never stored, and each batch costs Spark a quarter
 second of CPU. Delivery does not wait for the sink, but a coordinator must read the unstored log tail at each reconnect.
 """
-
-DEFAULT_TOPICS = KafkaTopics()
 
 
 @dataclass(frozen=True)
@@ -48,7 +44,7 @@ class Settings:
     store: StoreSettings
     trigger: str = "microbatch"
     interval_ms: int = DEFAULT_INTERVAL_MS
-    topics: KafkaTopics = DEFAULT_TOPICS
+    topics: KafkaTopics = field(default_factory=KafkaTopics)
     telemetry: TelemetrySettings = field(default_factory=TelemetrySettings)
 
 
@@ -99,16 +95,19 @@ def persisted_sink(settings: Settings) -> Sink:
     """Define the session sink."""
 
     def supervised(spark: SparkSession, started: Callable[[], None]) -> Supervisor:
+        agreement = StoreAgreement(settings.store, settings.kafka, settings.topics)
         return Supervisor(
             start=partial(start_query, spark, settings),
             start_last=partial(start_query, spark, replace(settings, trigger=AVAILABLE_NOW)),
             started=started,
             kafka=settings.kafka,
             topic=settings.topics.persisted,
-            open=lambda: PersistedDestination(settings.store, settings.kafka, settings.topics),
+            open=lambda: PersistedDestination(
+                settings.store, settings.kafka, settings.topics, lambda: agreement.sharing
+            ),
             scratch=spark.conf.get("spark.local.dir", None),
             tidy_seconds=settings.store.limits.tidy_seconds,
-            verify=StoreAgreement(settings.store, settings.kafka, settings.topics).verify,
+            verify=agreement.verify,
         )
 
     source = Source(settings.kafka, settings.topics, settings.topics.persisted, settings.trigger)

@@ -8,6 +8,7 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import TextIO
 
@@ -16,23 +17,23 @@ from pyspark.sql import SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 from pyspark.sql.streaming.readwriter import DataStreamWriter
 
-from contracts.kafka_topics import KafkaTopics
-from kafkaio import Kafka
-from kafkaio.preflight import check_access
 from sinks.batches import last_cause
 from sinks.command_line import AVAILABLE_NOW
 from sinks.errors import SinkError
 from sinks.observed import Watched, observed
 from sinks.status_reporter import StatusReporter
 from sinks.supervision import Supervisor
-from sluicemq.kafka.errors import KafkaIOError
-from stores import StoreUrlError
-from telemetry.background import exiting_on_failure
-from telemetry.health import CachedCheck, Failure
-from telemetry.jvm_signals import JVM_ERRORS, forwarding_sigterm
-from telemetry.logs import configure_logs
-from telemetry.settings import TelemetrySettings
-from telemetry.spark_job import (
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_config.errors import KafkaIOError
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.version_check import check_cluster, check_version
+from sluicemq.stores import StoreUrlError, StoreVersionError
+from sluicemq.telemetry.background import exiting_on_failure
+from sluicemq.telemetry.health import CachedCheck, Failure
+from sluicemq.telemetry.jvm_signals import JVM_ERRORS, forwarding_sigterm
+from sluicemq.telemetry.logs import configure_logs
+from sluicemq.telemetry.settings import TelemetrySettings
+from sluicemq.telemetry.spark_job import (
     JVM_GONE,
     NO_CONNECTOR,
     REPORT_FATAL_ERRORS,
@@ -94,10 +95,9 @@ class Sink:
     """Must not conflict between sinks that share a process."""
     supervised: Callable[[SparkSession, Callable[[], None]], Supervisor]
     """Creates the supervisor, which calls the second argument once its first query runs."""
-    interval_ms: int = 0
+    interval_ms: int
     """The batch interval."""
-    source: Source | None = None
-    """Without it, the sink neither checks its access nor reports its status."""
+    source: Source
     queue_limit: int | None = None
     """For the status of the session sink."""
 
@@ -150,7 +150,7 @@ def run_sinks(
     running = [_Running(sink, started, retry_seconds) for sink in sinks]
     failure = None
     try:
-        _check_access([sink.source for sink in sinks if sink.source])
+        _check_access([sink.source for sink in sinks])
         for started_sink in running:
             started_sink.start_reporting()
         return 0 if _run_in_spark(name, running, telemetry) else 1
@@ -168,10 +168,10 @@ def run_sinks(
 
 def _check_access(sources: Sequence[Source]) -> None:
     """An unreachable Kafka is no error here: the supervisors wait for it."""
-    for kafka in {source.kafka for source in sources}:
-        own = [source for source in sources if source.kafka == kafka]
-        states = {source.topics.states for source in own if source.is_continuous}
-        check_access(kafka, read={source.topic for source in own}, write=states)
+    for kafka, topics in {(source.kafka, source.topics) for source in sources}:
+        own = [source for source in sources if (source.kafka, source.topics) == (kafka, topics)]
+        states = [topics.states] if any(source.is_continuous for source in own) else []
+        check_cluster(kafka, topics, read={source.topic for source in own}, write=states)
 
 
 def explain_failure(error: Exception) -> str | None:
@@ -257,7 +257,8 @@ class _Running:
     _reporter: StatusReporter | None = None
 
     def start_reporting(self) -> None:
-        if (source := self.sink.source) and source.is_continuous:
+        source = self.sink.source
+        if source.is_continuous:
             self._reporter = StatusReporter(
                 source.kafka, source.topics.states, self.sink.name, self.sink.queue_limit
             )
@@ -268,6 +269,8 @@ class _Running:
 
     def supervise(self, spark: SparkSession) -> Watched:
         self.supervisor = self.sink.supervised(spark, self._started)
+        source = self.sink.source
+        self.supervisor.check_version = partial(check_version, source.kafka, source.topics)
         watched = Watched(self.sink.name, self.supervisor, self.sink.interval_ms)
         if self._reporter:
             self._reporter.watch(watched)
@@ -282,10 +285,10 @@ class _Running:
             self.fatal_error = None
             try:
                 self.supervisor.run()
-            except (SinkError, StoreUrlError) as error:
+            except (SinkError, StoreUrlError, StoreVersionError) as error:
                 _print_line(sys.stderr, f"The sink has stopped: {error}")
                 # In a malformed URL, the password may be anywhere.
-                self.fatal_error = str(error) if isinstance(error, SinkError) else _BAD_URL
+                self.fatal_error = _BAD_URL if isinstance(error, StoreUrlError) else str(error)
                 self.supervisor.progress.fail(self.fatal_error)
             else:
                 self._print_total()
@@ -299,8 +302,7 @@ class _Running:
                 return True
 
     def _print_total(self) -> None:
-        source = self.sink.source
-        if source and not source.is_continuous and not self.supervisor.stops_within(0):
+        if not self.sink.source.is_continuous and not self.supervisor.stops_within(0):
             records = self.supervisor.progress.total.records
             _print_line(
                 sys.stdout, f"The sink {self.sink.name} has caught up after reading {records:,} records."
@@ -331,7 +333,7 @@ def _stop(running: Sequence[_Running]) -> None:
 
 def _finish(running: Sequence[_Running]) -> None:
     for started_sink in running:
-        if started_sink.sink.source and started_sink.sink.source.is_continuous:
+        if started_sink.sink.source.is_continuous:
             started_sink.supervisor.finish()
         else:
             started_sink.supervisor.stop()

@@ -1,19 +1,16 @@
 """Keeps the session sink to the cluster's store, and gives that store its id back after it was emptied."""
 
-import logging
-
-from contracts.kafka_topics import KafkaTopics
-from contracts.state_record import SESSION_SINK
-from kafkaio import Kafka, KafkaException
-from kafkaio.agreement import Agreement
-from kafkaio.offsets import Offsets
-from kafkaio.settings_log import SettingsLog
 from sinks.errors import LogUnavailableError, SinkFailedError
 from sinks.persisted.store import StoreSettings
-from sluicemq.kafka.errors import KafkaAccessError, KafkaNotReadyError, SettingsConflictError
-from stores.store_id import IdentifiedStore
-
-_log = logging.getLogger(__name__)
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.sharing import Sharing, sharing_in
+from sluicemq.contracts.state_record import SESSION_SINK
+from sluicemq.kafka_config.errors import KafkaAccessError, KafkaNotReadyError, SettingsConflictError
+from sluicemq.kafka_io import Kafka, KafkaException
+from sluicemq.kafka_io.agreement import Agreement
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.settings_log import SettingsLog
+from sluicemq.stores.store_id import IdentifiedStore
 
 
 class StoreAgreement:
@@ -24,34 +21,33 @@ class StoreAgreement:
         self._kafka = kafka
         self._topics = topics
         self._store: IdentifiedStore | None = None
-        self._is_checked = False
+        self.sharing = Sharing()
+        """The cluster's, once `verify` has returned."""
         self._store_id: str | None = None
 
-    def verify(self) -> str | None:
-        """Check the store, and return its id, if it has one. Blocks.
+    def verify(self) -> str:
+        """Check the store, and return its id. Blocks.
 
         Raises:
-            SinkFailedError: It is not the cluster's.
+            SinkFailedError: It is not the cluster's, or Kafka denies the access that would tell.
             LogUnavailableError, StoreUnavailableError: Kafka or the store does not answer.
         """
         store = self._store = self._store or IdentifiedStore(self._settings.open(), self._settings.url)
-        if self._is_checked and store.read_id() == self._store_id:
+        if self._store_id and store.read_id() == self._store_id:
             return self._store_id
         try:
             self._store_id = self._join(store)
-        except SettingsConflictError as error:
+        except (SettingsConflictError, KafkaAccessError) as error:
             raise SinkFailedError(str(error)) from None
-        except KafkaAccessError as error:  # earlier releases needed only Write
-            _log.warning("The sink cannot tell whether it has the cluster's store. %s", error)
-            self._store_id = store.identify(self._store_id) if self._store_id else store.read_id()
         except (KafkaNotReadyError, KafkaException) as error:
             raise LogUnavailableError(str(error)) from None
-        self._is_checked = True
         return self._store_id
 
     def _join(self, store: IdentifiedStore) -> str:
         if self._topics.states not in Offsets(self._kafka).topics():
-            raise KafkaAccessError(
+            raise LogUnavailableError(
                 f"{self._topics.states} is missing or hidden: create it, and grant Read on it"
             )
-        return Agreement(SettingsLog(self._kafka, self._topics).read()).join_as_sink(SESSION_SINK, store)
+        log = SettingsLog(self._kafka, self._topics).read()
+        self.sharing = sharing_in(log.settings)
+        return Agreement(log).join_as_sink(SESSION_SINK, store)

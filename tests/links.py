@@ -4,9 +4,9 @@ import asyncio
 from collections import defaultdict
 from typing import Any, NamedTuple
 
-from contracts.link import messages
-from contracts.link.port import Log
 from coordinator.services import Peer, Services
+from sluicemq.contracts.link import messages
+from sluicemq.contracts.link.port import Log
 
 
 class Appended(NamedTuple):
@@ -29,7 +29,6 @@ class FakeLink:
     def __init__(self, services=None, *, node="gw1", is_remote=False):
         """Without `services`, requests are only recorded."""
         self.node, self.is_remote = node, is_remote
-        self.allows_format_2 = not is_remote
         self.published, self.appended, self.sent = [], [], []
         self.unanswered = []
         self._listeners = defaultdict(list)

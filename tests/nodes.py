@@ -12,12 +12,13 @@ import pytest_asyncio
 
 from admin.node.combined import Gateway
 from admin.stack.gateway import MqttAddress
-from contracts.kafka_topics import KafkaTopics
 from coordinator.config import CoordinatorConfig
 from coordinator.coordinator import Coordinator
 from edge.gateway.remote_edge import create_edge
 from edge.gateway.settings.config import GatewayConfig
-from kafkaio.topics import create_topics
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io.settings_log import SettingsLog
+from sluicemq.kafka_io.topics import create_topics
 from tests.new_topics import await_leaders
 
 
@@ -53,6 +54,7 @@ def new_cluster(
     created = topics.shared(3, PARTITIONS, *[partitions] * 4)
     create_topics(bootstrap, created, replication=1)
     await_leaders(bootstrap, created)
+    SettingsLog(bootstrap, topics).write_version()
     return Cluster(bootstrap, topics)
 
 
@@ -72,7 +74,7 @@ async def running_nodes(cluster: Cluster, folder: Path) -> AsyncIterator[Startin
             "node": node,
             "kafka": cluster.kafka,
             "topic_prefix": cluster.topics.prefix,
-            "persistence_store": store,
+            "store": store,
         } | fields
         if role == "coordinator":
             started_node = Coordinator(CoordinatorConfig(**settings), on_fatal)

@@ -20,20 +20,23 @@ SEQUENCES = (
         "tests/slow_kafka/",
         "tests/cluster/",
     ),
-    ("tests/library/test_platforms.py", "tests/ageing/"),
+    ("tests/sluicemq/spark/test_platforms.py", "tests/ageing/"),
     # A worker's Spark sessions share one JVM, which warms up once.
-    ("tests/test_smoke.py", "tests/library/", "tests/sinks/", "tests/routing/"),
-    ("tests/stores/",),
-    ("tests/identity/",),
+    ("tests/test_smoke.py", "tests/sluicemq/spark/", "tests/sinks/", "tests/routing/"),
+    ("tests/sluicemq/stores/",),
+    ("tests/sluicemq/identity/",),
     ("tests/admin/api/",),
 )
 """Groups by path prefix; the longest match counts. One worker runs each row, and the rows start in this order."""
-SENSITIVE = ("tests/bench/chaos/test_run.py", "tests/routing/test_job.py", "tests/storm/")
+SENSITIVE = ("tests/chaos/test_run.py", "tests/routing/test_job.py", "tests/storm/")
 """The groups that suffer most from a busy machine. One worker runs them, once the others have stopped."""
 GROUPS = [group for sequence in (*SEQUENCES, SENSITIVE) for group in sequence]
 _SENSITIVE_SCOPE = SENSITIVE[0]
 _SEEDS = ("tests/simulation/test_seeds.py", "tests/simulation/test_planted.py")
 """Their tests share nothing and take seconds, so any worker takes the next."""
+_WITH_ROUTER_FIXTURES = tuple(
+    f"tests/sluicemq/{package}/" for package in ("columns", "replay", "router_steps", "routes")
+)
 _FEW_TESTS = 2
 """xdist gives a worker more work when it has only this many tests left."""
 
@@ -43,6 +46,8 @@ def group_of(node_id):
     path = node_id.partition("::")[0]
     if path.startswith("tests/notebooks/"):  # They use the live tests' stack.
         return "tests/live/"
+    if path.startswith(_WITH_ROUTER_FIXTURES):
+        return "tests/routing/"
     return max(filter(path.startswith, GROUPS), key=len, default=path)
 
 

@@ -18,8 +18,8 @@ from admin.clients.errors import (
     RejectedError,
 )
 from admin.errors import AdminError, KafkaUnavailableError, NotConfiguredError
-from configuration.json_syntax import describe_json_error
-from identity.errors import (
+from sluicemq.formats.errors import TopicError
+from sluicemq.identity.errors import (
     ChangedMeanwhileError,
     DatabaseUnavailableError,
     EntryExistsError,
@@ -28,7 +28,7 @@ from identity.errors import (
     InvalidError,
     LastAdministratorError,
 )
-from stores import StoreError
+from sluicemq.stores import StoreError
 
 MEDIA_TYPE = "application/problem+json"
 _RETRY_SECONDS = "5"
@@ -47,6 +47,7 @@ _STATUS: tuple[tuple[type[Exception], HTTPStatus], ...] = (
     (NotFoundError, HTTPStatus.NOT_FOUND),
     (ConflictError, HTTPStatus.CONFLICT),
     (RejectedError, HTTPStatus.UNPROCESSABLE_ENTITY),
+    (TopicError, HTTPStatus.UNPROCESSABLE_ENTITY),
     (NotReadyError, HTTPStatus.SERVICE_UNAVAILABLE),
     (ClusterTimeoutError, HTTPStatus.GATEWAY_TIMEOUT),
 )
@@ -82,11 +83,9 @@ def add_problem_handlers(app: FastAPI) -> None:
         return problem(error.status, error.detail, error.headers)
 
     @app.exception_handler(IdentityError)
-    async def identity(_: Request, error: IdentityError) -> JSONResponse:
-        return problem(_status_of(error), str(error))
-
     @app.exception_handler(ClusterError)
-    async def cluster(_: Request, error: ClusterError) -> JSONResponse:
+    @app.exception_handler(TopicError)
+    async def by_type(_: Request, error: Exception) -> JSONResponse:
         headers = _RETRY_SOON if isinstance(error, NotReadyError) else None
         return problem(_status_of(error), str(error), headers)
 
@@ -109,7 +108,7 @@ def add_problem_handlers(app: FastAPI) -> None:
             for invalid in error.errors()[:_MOST_ERRORS]
         ]
         if isinstance(error.__cause__, JSONDecodeError):
-            errors = [{"where": "body", "what": f"invalid JSON in {describe_json_error(error.__cause__)}"}]
+            errors = [{"where": "body", "what": f"invalid JSON ({error.__cause__})"}]
         elif isinstance(error.body, bytes) and any(invalid["where"] == "body" for invalid in errors):
             errors = [{"where": "body", "what": "not read as JSON: send `Content-Type: application/json`"}]
         detail = "; ".join(f"{invalid['where']}: {invalid['what']}" for invalid in errors)

@@ -5,19 +5,18 @@ from dataclasses import dataclass, field
 from admin.api.attempts import LoginAttempts
 from admin.clients.administered import AdministeredClients
 from admin.cluster.cluster import ObservedCluster
-from admin.cluster.states import ALIVE
 from admin.errors import KafkaUnavailableError
-from contracts.state_record import COORDINATOR, Authentication
-from identity.audit import DEFAULT_DAYS, AuditTrail
-from identity.blocked import BlockedClients
-from identity.database import Database
-from identity.logins import Logins
-from identity.shared_subscriptions import SharedSubscriptions
-from identity.single_sign_on import SingleSignOn
-from identity.stored_credentials import StoredCredentials
-from identity.stored_providers import StoredProviders
-from identity.unauthorized import UnauthorizedClients
-from identity.users import Users
+from sluicemq.contracts.state_record import COORDINATOR, Authentication
+from sluicemq.identity.audit import DEFAULT_DAYS, AuditTrail
+from sluicemq.identity.blocked import BlockedClients
+from sluicemq.identity.database import Database
+from sluicemq.identity.logins import Logins
+from sluicemq.identity.shared_subscriptions import SharedSubscriptions
+from sluicemq.identity.single_sign_on import SingleSignOn
+from sluicemq.identity.stored_credentials import StoredCredentials
+from sluicemq.identity.stored_providers import StoredProviders
+from sluicemq.identity.unauthorized import UnauthorizedClients
+from sluicemq.identity.users import Users
 
 
 @dataclass
@@ -48,11 +47,7 @@ class Services:
         if self.cluster is None:
             return []
         try:
-            gateways = self.cluster.states.view.gateways()
+            nodes = self.cluster.states.view.running_nodes()
         except KafkaUnavailableError:
             return []
-        return [
-            (state.node, state.authentication)
-            for state, seen in gateways
-            if seen.liveness == ALIVE and state.role != COORDINATOR
-        ]
+        return [(state.node, state.authentication) for state in nodes if state.role != COORDINATOR]

@@ -14,7 +14,7 @@ import msgspec
 
 from admin.backup.entries import Entry, Row
 from admin.errors import AdminError, UsageError
-from contracts.tenant_record import TenantLimits
+from sluicemq.contracts.tenant_record import TenantLimits
 
 FORMAT = 1
 IDENTITY, DELAYED, INBOX, GROUPS, SESSIONS, RETAINED = PARTS = (
@@ -56,6 +56,8 @@ class Manifest(msgspec.Struct):
     files: dict[str, File]
     tenant_limits: dict[str, TenantLimits] = {}
     """By mount point."""
+    identity_revision: str | None = None
+    """That of the identity database's rows; None in a backup of an earlier release."""
 
 
 class _Checked(msgspec.Struct):

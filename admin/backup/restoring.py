@@ -5,9 +5,9 @@ that have neither are truncated.
 """
 
 from collections.abc import Iterable, Iterator
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any
 
 from msgspec import structs
 
@@ -19,40 +19,41 @@ from admin.clients.outcomes import recorded
 from admin.errors import AdminError
 from admin.kafka_errors import admin_errors
 from admin.kafka_topics import TopicAdministration, topic_administration
-from contracts import (
+from admin.upgrade.saved_identity import Rows, current_rows
+from sluicemq.contracts import (
     application_shares,
     persisted_record,
     retained_record,
     session_record,
     subscription_record,
 )
-from contracts.application_progress import Progress
-from contracts.hooked_record import TRANSFORMATIONS_TOPIC
-from contracts.kafka_topics import KafkaTopic, KafkaTopics, subscription_partition
-from contracts.ordering import TopicPartitioner
-from contracts.partitioner import partition_of
-from contracts.persisted_record import EventKind
-from contracts.routed_record import ROUTED_HEADERS, encode_id
-from contracts.session_event import APPLICATION, InboundExchange
-from contracts.session_record import OFFLINE, SessionPart, SessionRecord, StoredWill
-from contracts.session_subscriptions import record_of
-from contracts.shared_record import RESTORED, encode_state_key, is_group
-from contracts.will_record import Will
-from identity.changes import record_change
-from identity.database import Database
-from identity.dump import is_loaded, is_unused, load_rows
-from kafkaio import Kafka, KafkaConnection, KafkaError
-from kafkaio import Message as Record
-from kafkaio.clients import new_producer
-from kafkaio.clock_watch import ClockWatch
-from kafkaio.offsets import Offsets
-from kafkaio.producing import flush, produce_blocking
-from kafkaio.topics import delete_records
-from kafkaio.transformations import create_hooked_topic
+from sluicemq.contracts.application_progress import Progress
+from sluicemq.contracts.hooked_record import TRANSFORMATIONS_TOPIC
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics, subscription_partition
+from sluicemq.contracts.ordering import TopicPartitioner
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.persisted_record import EventKind
+from sluicemq.contracts.routed_record import ROUTED_HEADERS, encode_id
+from sluicemq.contracts.session_event import APPLICATION
+from sluicemq.contracts.session_record import OFFLINE, SessionPart, SessionRecord, StoredWill
+from sluicemq.contracts.session_subscriptions import record_of
+from sluicemq.contracts.shared_record import RESTORED, encode_state_key, is_group
+from sluicemq.contracts.will_record import Will
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 from sluicemq.formats.topics import parse_share
-from stores.port import Store
+from sluicemq.identity.changes import record_change
+from sluicemq.identity.database import Database
+from sluicemq.identity.dump import is_loaded, is_unused, load_rows
+from sluicemq.kafka_io import Kafka, KafkaConnection, KafkaError
+from sluicemq.kafka_io import Message as Record
+from sluicemq.kafka_io.clients import new_producer
+from sluicemq.kafka_io.clock_watch import ClockWatch
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.producing import flush, produce_blocking
+from sluicemq.kafka_io.topics import delete_records
+from sluicemq.kafka_io.transformations import create_hooked_topic
+from sluicemq.stores.port import Store
 
 _NODE = "restored"
 """The last node of every session. It has no topics, so nothing is routed to it, and each client counts as moved."""
@@ -100,7 +101,7 @@ def restore(
         if database is not None and target.is_restored and is_unused(database):
             notify("The cluster already has this backup, so only the identity database is restored.")
             return restore_database(backup, database)
-        if database is not None and target.is_repeated and is_loaded(database, _rows(backup)):
+        if database is not None and target.is_repeated and _is_restored(backup, database):
             database = None
         target.check(partitions, store, database)
         with recorded(f"Restored the backup in {path.absolute()}", backup=backup.manifest.id), admin_errors():
@@ -121,7 +122,8 @@ def restore(
 
 def restore_database(backup: Reader, database: Database) -> Manifest:
     """Fill only the identity database, and return that part of the manifest; raises `InvalidError` if it is in use."""
-    load_rows(database, _rows(backup))
+    with _identity_rows(backup) as rows:
+        load_rows(database, rows())
     record_change("Restored the identity database from a backup", backup=backup.manifest.id)
     return _only(backup.manifest, [folder.IDENTITY])
 
@@ -130,8 +132,16 @@ def _only(manifest: Manifest, parts: Iterable[str]) -> Manifest:
     return structs.replace(manifest, files={part: manifest.files[part] for part in parts})
 
 
-def _rows(backup: Reader) -> Iterator[tuple[str, dict[str, Any]]]:
-    return ((row.table, row.values) for row in backup.entries(folder.IDENTITY) if isinstance(row, Row))
+def _is_restored(backup: Reader, database: Database) -> bool:
+    with _identity_rows(backup) as rows:
+        return is_loaded(database, rows())
+
+
+def _identity_rows(backup: Reader) -> AbstractContextManager[Rows]:
+    return current_rows(
+        lambda: ((row.table, row.values) for row in backup.entries(folder.IDENTITY) if isinstance(row, Row)),
+        backup.manifest.identity_revision,
+    )
 
 
 class _Logs:
@@ -324,7 +334,7 @@ class _Queues:
                 for subscription in session.subscriptions
             },
             **{
-                session_record.exchange_key(client_id, exchange): InboundExchange(exchange, "confirmed")
+                session_record.exchange_key(client_id, exchange): session_record.InboundExchange(exchange)
                 for exchange in session.inbound
             },
         }

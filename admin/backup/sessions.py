@@ -8,34 +8,33 @@ from dataclasses import dataclass, field, replace
 from admin.backup.entries import DelayedWill, Session
 from admin.backup.history import without_offsets
 from admin.backup.logs import Logs
-from contracts import session_event, session_record
-from contracts.application_progress import Progress
-from contracts.consumer_groups import sessions_group
-from contracts.persisted_record import packet_id
-from contracts.session_event import (
+from coordinator.sessions.effects import Store
+from coordinator.sessions.ownership import Ownership
+from sluicemq.contracts import session_event, session_record
+from sluicemq.contracts.application_progress import Progress
+from sluicemq.contracts.consumer_groups import sessions_group
+from sluicemq.contracts.persisted_record import packet_id
+from sluicemq.contracts.session_event import (
     APPLICATION,
     CommandGiven,
     ConnectionEnded,
     ConnectRequested,
-    InboundExchange,
     LoginCheckRequested,
     QueuedLate,
     SessionEvent,
     Subscription,
 )
-from contracts.session_record import (
+from sluicemq.contracts.session_record import (
     CONNECTED,
-    LINGERING,
+    InboundExchange,
     KeyPart,
     PendingReturn,
     SessionPart,
     SessionRecord,
     StoredWill,
 )
-from coordinator.sessions.effects import Store
-from coordinator.sessions.ownership import Ownership
-from kafkaio.records import record_headers
 from sluicemq.formats.errors import RecordError
+from sluicemq.kafka_io.records import record_headers
 
 _Parts = dict[KeyPart, SessionRecord | SessionPart | None]
 
@@ -79,12 +78,7 @@ class StoredSession:
             record.connected_at_ms,
             now_ms if record.state == CONNECTED else record.ended_at_ms,
             [replace(subscription, floors=()) for subscription in self.subscriptions.values()],
-            # The client repeats the PUBLISH of an unconfirmed exchange.
-            [
-                part.packet_id
-                for part in self.parts
-                if isinstance(part, InboundExchange) and part.state == "confirmed"
-            ],
+            [part.id for part in self.parts if isinstance(part, InboundExchange)],
             received,
             self.is_sent_unknown,
             record.user_name,
@@ -105,11 +99,10 @@ class StoredSession:
         for part in self.parts:
             if isinstance(part, StoredWill) and part.connection == self.record.connection:
                 will = part.will
-                due_at_ms = part.due_at_ms
-                if self.record.state == LINGERING:
-                    due_at_ms = self.record.ended_at_ms + 1_000 * will.delay
-                if due_at_ms is not None:
-                    return DelayedWill(will.topic, will.payload, list(will.headers), will.delay, due_at_ms)
+                if part.due_at_ms is not None:
+                    return DelayedWill(
+                        will.topic, will.payload, list(will.headers), will.delay, part.due_at_ms
+                    )
         return None
 
 

@@ -1,9 +1,8 @@
 """`sluicemq admin`: serve the web console and HTTP API."""
 
-from __future__ import annotations
-
 import json
-from typing import TYPE_CHECKING, Annotated
+from contextlib import ExitStack
+from typing import Annotated
 
 import typer
 
@@ -13,28 +12,26 @@ from admin.cli.identity_database import DatabaseUrl, audit_days, open_or_create,
 from admin.cli.kafka_options import (
     KafkaConfig,
     TopicPrefix,
-    checked_connection,
+    cluster_connection,
     topic_names,
     topic_overrides,
 )
 from admin.cli.telemetry import ListenMetrics, LogFormatName, LogLevelName, read_telemetry
-from admin.errors import AdminError, UsageError
-from configuration.sections.shared import AdminSection
-from configuration.startup import configured_text
-from kafkaio import KafkaConnection
-from sluicemq.formats.errors import ContractError
+from admin.errors import AdminError, UsageError, reported_as
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.kafka.connection import CONFIG_VARIABLE
-from stores.errors import StoreUrlError
-from telemetry.addresses import http_url
-from telemetry.health import CachedCheck
-from telemetry.logs import configure_logs
-from telemetry.server import serving
+from sluicemq.telemetry.addresses import ADMIN_ADDRESS, http_url
+lazy from admin.clients.administered import AdministeredClients, open_clients
+lazy from sluicemq.configuration.startup import configured_text
+lazy from sluicemq.formats.errors import ContractError
+lazy from sluicemq.kafka_config.connection import CONFIG_VARIABLE
+lazy from sluicemq.kafka_io import KafkaConnection
+lazy from sluicemq.kafka_io.version_check import exiting_on_other_version
+lazy from sluicemq.stores.errors import StoreUrlError
+lazy from sluicemq.stores.open import open_store, require_known_scheme
+lazy from sluicemq.telemetry.health import CachedCheck
+lazy from sluicemq.telemetry.logs import configure_logs
+lazy from sluicemq.telemetry.server import serving
 
-if TYPE_CHECKING:
-    from admin.clients.administered import AdministeredClients
-
-DEFAULT_ADDRESS: str = AdminSection.model_fields["listen"].default
 LISTENING = "LISTENING"
 """Prefix of the stdout line that announces the URL as JSON."""
 
@@ -47,7 +44,7 @@ def administration(
             envvar="SLUICEMQ_ADMIN_LISTEN",
             help="Listen address. Beyond loopback, put a TLS proxy in front.",
         ),
-    ] = DEFAULT_ADDRESS,
+    ] = ADMIN_ADDRESS,
     kafka: Annotated[
         str | None,
         typer.Option(
@@ -98,8 +95,8 @@ def administration(
         from admin.cluster.sinks import SinkUrls
         from admin.console.mount import mount_console
         from admin.console.view import HOME
-        from identity.single_sign_on import configured_single_sign_on
-        from kafkaio.clock_watch import ClockWatch
+        from sluicemq.identity.single_sign_on import configured_single_sign_on
+        from sluicemq.kafka_io.clock_watch import ClockWatch
     except ModuleNotFoundError as error:
         raise AdminError(f"The administration needs {error.name}: install sluicemq[admin].") from error
 
@@ -113,20 +110,23 @@ def administration(
     if kafka or kafka_config or configured_text(CONFIG_VARIABLE):
         followed = [names.sessions, names.subscriptions, names.retained, names.delayed]
         followed += [names.states, names.command_answers]
-        connection = checked_connection(
-            kafka, kafka_config, read=followed, write=[names.session_requests, names.delayed]
+        connection = cluster_connection(
+            kafka, kafka_config, names, read=followed, write=[names.session_requests, names.delayed]
         )
     with plain_errors():
         opened = open_or_create(database)
     clients = cluster = clock = None
+    comparing = ExitStack()
     try:
         if connection is not None:
+            comparing.enter_context(exiting_on_other_version("administration", connection, names))
             clock = ClockWatch(connection, names)
             clock.start()
             clients = _open_clients(connection, topic_prefix, store)
             cluster = ObservedCluster(
                 ClusterSettings(connection, topic_prefix, SinkUrls(store, message_store, statistics_store))
             )
+            cluster.sinks.check_versions()
             cluster.recent.start()
         services = Services(
             opened, clients=clients, cluster=cluster, audit_days=audit_days(), single_sign_on=single_sign_on
@@ -155,6 +155,7 @@ def administration(
             f"Cannot listen on {error.filename} ({error.strerror}): give another address."
         ) from error
     finally:
+        comparing.close()
         if clock is not None:
             clock.stop()
         for part in (clients, cluster):
@@ -169,13 +170,8 @@ def _open_clients(kafka: KafkaConnection, prefix: str, store: str | None) -> Adm
     Raises:
         UsageError: The prefix or the store URL is invalid.
     """
-    from admin.clients.administered import open_clients
-    from stores.open import open_store, require_known_scheme
-
-    try:
+    with reported_as(UsageError, ContractError, StoreUrlError):
         if store is None:
             return open_clients(kafka, prefix, None)
         require_known_scheme(store)
         return open_clients(kafka, prefix, lambda: open_store(store, prefix=prefix))
-    except (ContractError, StoreUrlError) as error:
-        raise UsageError(f"{error}.") from error

@@ -7,10 +7,8 @@ from pathlib import Path
 from typing import Annotated
 
 import typer
-from sqlalchemy.exc import SQLAlchemyError
+lazy from sqlalchemy.exc import SQLAlchemyError
 
-from admin.backup import folder, restoring, saving
-from admin.backup.folder import Manifest
 from admin.cli.console import notify, out
 from admin.cli.identity_database import OptionalDatabaseUrl, open_or_create, plain_errors
 from admin.cli.kafka_options import (
@@ -19,22 +17,24 @@ from admin.cli.kafka_options import (
     KafkaConfig,
     KafkaServers,
     TopicPrefix,
-    checked_connection,
+    cluster_connection,
     topic_names,
 )
 from admin.errors import AdminError, UsageError
-from admin.formatting import counted
-from admin.kafka_topics import AUTOMATIC
 from admin.topic_audit import DEFAULT_PARTITIONS
-from contracts import sizing
-from identity.database import Database
-from identity.engine import is_new, location
-from identity.models import CredentialsRow, UserRow
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from stores import StoreError, StoreUrlError, open_store
-from stores.open import SQL_SCHEMES
-from stores.port import Store
-from stores.sql_engine import lacks_table
+lazy from admin.backup import folder, restoring, saving
+lazy from admin.backup.folder import Manifest
+lazy from admin.formatting import counted
+lazy from admin.kafka_topics import AUTOMATIC
+lazy from sluicemq.contracts import sizing
+lazy from sluicemq.identity.database import Database
+lazy from sluicemq.identity.engine import is_new, location
+lazy from sluicemq.identity.models import CredentialsRow, UserRow
+lazy from sluicemq.stores import StoreError, StoreUrlError, open_store
+lazy from sluicemq.stores.open import SQL_SCHEMES
+lazy from sluicemq.stores.port import Store
+lazy from sluicemq.stores.sql_engine import lacks_table
 
 Folder = Annotated[Path, typer.Argument(metavar="DIR", help="The backup's folder.", show_default=False)]
 StoreUrl = Annotated[
@@ -60,7 +60,7 @@ def backup(
     """
     _require_existing(store, database)
     topics = topic_names(topic_prefix)
-    connection = checked_connection(kafka, kafka_config)
+    connection = cluster_connection(kafka, kafka_config, topics)
     with _opened(store, topics.prefix, database) as (sessions, identity):
         manifest = saving.save(directory, connection, topics, sessions, identity, router_timeout, notify)
     exactness = "exact" if manifest.is_exact else "not exact: see docs/backup.md"
@@ -99,7 +99,7 @@ def restore(
         out.print(f"Restored {_summary(_restore_database(directory, database))}.")
         return
     topics = topic_names(topic_prefix)
-    connection = checked_connection(kafka, kafka_config)
+    connection = cluster_connection(kafka, kafka_config, topics)
     with _opened(store, topics.prefix, database) as (sessions, identity):
         replication = replication_factor or AUTOMATIC
         manifest = restoring.restore(

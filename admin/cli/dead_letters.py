@@ -12,14 +12,14 @@ import typer
 
 from admin.cli.cells import plain, point_in_time
 from admin.cli.console import notify
-from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
+from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, cluster_connection, topic_names
 from admin.cli.listing import AsJson, Limit, Listing, Search
 from admin.cli.times import parse_time
-from admin.clients.errors import ClusterError
 from admin.cluster.dead_letters import DeadLetter, DeadLetters
-from admin.errors import AdminError, UsageError
-from admin.formatting import counted
+from admin.errors import AdminError, UsageError, reported_as
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
+lazy from admin.clients.errors import ClusterError
+lazy from admin.formatting import counted
 
 app = typer.Typer(help="List, read and resend the dead letters of a bridge or webhook.", no_args_is_help=True)
 
@@ -115,7 +115,6 @@ def resend(
 
 @contextmanager
 def _opened(name: str, kafka: str | None, config: Path | None, prefix: str) -> Iterator[DeadLetters]:
-    try:
-        yield DeadLetters(checked_connection(kafka, config), topic_names(prefix), name)
-    except ClusterError as error:
-        raise AdminError(f"{error}.") from error
+    topics = topic_names(prefix)
+    with reported_as(AdminError, ClusterError):
+        yield DeadLetters(cluster_connection(kafka, config, topics), topics, name)

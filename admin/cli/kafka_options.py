@@ -8,18 +8,19 @@ import typer
 
 from admin.cli.console import notify
 from admin.cli.local_stack import kafka_hint
-from admin.errors import UsageError
-from admin.kafka_errors import admin_errors
-from configuration.sources import file_table
-from configuration.startup import configured_text
-from contracts.kafka_topics import KafkaTopics
-from contracts.topic_overrides import OVERRIDES_VARIABLE, RETENTION_VARIABLE, TopicOverrides
-from kafkaio import KafkaConnection
-from kafkaio.preflight import check_access
-from kafkaio.topics import configured_overrides
-from sluicemq.formats.errors import ContractError
-from sluicemq.kafka.connection import CONFIG_VARIABLE
-from sluicemq.kafka.errors import NoServersError
+from admin.errors import UsageError, reported_as
+from sluicemq.contracts.topic_overrides import OVERRIDES_VARIABLE, RETENTION_VARIABLE, TopicOverrides
+lazy from admin.kafka_errors import admin_errors
+lazy from sluicemq.configuration.sources import file_table
+lazy from sluicemq.configuration.startup import configured_text
+lazy from sluicemq.contracts.kafka_topics import KafkaTopics
+lazy from sluicemq.formats.errors import ContractError
+lazy from sluicemq.kafka_config.connection import CONFIG_VARIABLE
+lazy from sluicemq.kafka_config.errors import NoServersError
+lazy from sluicemq.kafka_io import KafkaConnection
+lazy from sluicemq.kafka_io.preflight import check_access
+lazy from sluicemq.kafka_io.topics import configured_overrides
+lazy from sluicemq.kafka_io.version_check import check_cluster
 
 KafkaServers = Annotated[
     str | None,
@@ -118,6 +119,21 @@ def checked_connection(
     return connection
 
 
+def cluster_connection(
+    servers: str | None,
+    config: Path | None,
+    topics: KafkaTopics,
+    *,
+    read: Sequence[str] = (),
+    write: Sequence[str] = (),
+) -> KafkaConnection:
+    """As `checked_connection`, for a command that reads or writes a cluster's records: it also compares the version."""
+    connection = load_connection(servers, config)
+    with admin_errors():
+        check_cluster(connection, topics, read=read, write=write)
+    return connection
+
+
 def existing_cluster(servers: str | None, config: Path | None) -> KafkaConnection | None:
     """The cluster for `up` and `demo`; None for an embedded broker. Shared settings alone never select a cluster."""
     if servers is not None or config is not None:
@@ -131,17 +147,13 @@ def existing_cluster(servers: str | None, config: Path | None) -> KafkaConnectio
 
 def topic_names(prefix: str) -> KafkaTopics:
     """The topics under `--topic-prefix`; raises UsageError if it is invalid."""
-    try:
+    with reported_as(UsageError, ContractError):
         return KafkaTopics(prefix)
-    except ContractError as error:
-        raise UsageError(f"{error}.") from error
 
 
 def topic_overrides(rules: Sequence[str] | None, retention: str | None = None) -> TopicOverrides:
     """The environment's overrides, followed by those of `--topic-config`; raises UsageError if one is invalid."""
-    try:
+    with reported_as(UsageError, ContractError):
         given = TopicOverrides.parse(";".join(rules or ()))
-    except ContractError as error:
-        raise UsageError(f"{error}.") from error
     with admin_errors():
         return configured_overrides(retention) + given

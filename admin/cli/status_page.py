@@ -13,14 +13,14 @@ from rich.table import Column, Table
 from rich.text import Text
 
 from admin.cli.cells import plain, point_in_time
-from admin.cluster.disk import outlook, space
-from admin.cluster.drops import Drops, MostDropped, amount
-from admin.cluster.integrations import IntegrationSummary
-from admin.cluster.nodes import Node, RouterDetails
-from admin.cluster.overview import FAILING, Overview, SinkSummary
-from admin.cluster.routers import RouterInstance
-from admin.formatting import counted, listed, node_kind, size
-from contracts.state_record import COMBINED, COORDINATOR, EDGE
+lazy from admin.cluster.disk import outlook, space
+lazy from admin.cluster.drops import Drops, MostDropped, amount
+lazy from admin.cluster.integrations import IntegrationSummary
+lazy from admin.cluster.nodes import Node, RouterDetails
+lazy from admin.cluster.overview import FAILING, Overview, SinkSummary
+lazy from admin.cluster.routers import RouterInstance
+lazy from admin.formatting import counted, listed, node_kind, size
+lazy from sluicemq.contracts.state_record import COMBINED, COORDINATOR, EDGE
 
 _BARS = " ▁▂▃▄▅▆▇█"
 _HISTORY = 60
@@ -146,9 +146,7 @@ def _state(component: Node | RouterDetails | RouterInstance | SinkSummary | Inte
 def _versions(nodes: Sequence[Node], routers: Sequence[RouterInstance]) -> dict[str, list[str]]:
     """The running nodes and routers by their version."""
     running = [(node.version, node.node) for node in nodes if node.state in _STYLES]
-    running += [
-        (router.version, router.router_id or "router") for router in routers if router.state in _STYLES
-    ]
+    running += [(router.version, router.router_id) for router in routers if router.state in _STYLES]
     found: dict[str, list[str]] = {}
     for version, name in sorted(running):
         if version:

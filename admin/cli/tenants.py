@@ -14,17 +14,18 @@ from rich.text import Text
 from admin.cli.cells import plain
 from admin.cli.console import notify
 from admin.cli.identity_database import plain_errors
-from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
+from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, cluster_connection, topic_names
 from admin.cli.listing import AsJson, Limit, Listing, Search
 from admin.cli.status_page import dropped_of_one
-from admin.clients.errors import ClusterError
-from admin.clients.view import ClusterView, follow_cluster, loaded
-from admin.cluster.cluster import ClusterSettings, open_cluster
-from admin.cluster.states import StateView
-from admin.errors import AdminError, UsageError
-from admin.formatting import size
-from admin.kafka_errors import admin_errors
-from admin.tenants import (
+from admin.errors import AdminError, UsageError, reported_as
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
+lazy from admin.clients.errors import ClusterError
+lazy from admin.clients.view import ClusterView, follow_cluster, loaded
+lazy from admin.cluster.cluster import ClusterSettings, open_cluster
+lazy from admin.cluster.states import StateView
+lazy from admin.formatting import size
+lazy from admin.kafka_errors import admin_errors
+lazy from admin.tenants import (
     TenantStatus,
     described,
     drops_of_tenant,
@@ -34,10 +35,9 @@ from admin.tenants import (
     tenants_of,
     with_typed_limits,
 )
-from identity.mount_points import typed_mount_point
-from kafkaio import KafkaConnection
-from kafkaio.settings_log import SettingsLog
-from sluicemq.formats.message_topics import DEFAULT_PREFIX
+lazy from sluicemq.identity.mount_points import typed_mount_point
+lazy from sluicemq.kafka_io import KafkaConnection
+lazy from sluicemq.kafka_io.settings_log import SettingsLog
 
 app = typer.Typer(
     help="List, limit and remove the tenants, which credentials name by a mount point.", no_args_is_help=True
@@ -59,7 +59,8 @@ def list_tenants(
     listing = Listing(
         _COLUMNS, _cells, asdict, "No tenant has connected: see `sluicemq credentials add --help`."
     )
-    connection = checked_connection(kafka, kafka_config, read=[topic_names(topic_prefix).states])
+    topics = topic_names(topic_prefix)
+    connection = cluster_connection(kafka, kafka_config, topics, read=[topics.states])
     with observed(connection, topic_prefix) as (view, states):
         listing.print(tenants_of(view, states), search, limit, as_json=as_json)
 
@@ -89,7 +90,7 @@ def change_limits(
         raise UsageError("Give --sessions, --retained, --retained-bytes or --publish-rate.")
     name = tenant_named(mount_point)
     topics = topic_names(topic_prefix)
-    connection = checked_connection(kafka, kafka_config, read=[topics.states], write=[topics.states])
+    connection = cluster_connection(kafka, kafka_config, topics, read=[topics.states], write=[topics.states])
     with admin_errors():
         log = SettingsLog(connection, topics).read()
     with plain_errors():
@@ -108,7 +109,7 @@ def remove(
     """Forget a tenant that has no sessions or retained messages left, and its limits. Its credentials stay."""
     name = tenant_named(mount_point)
     topics = topic_names(topic_prefix)
-    connection = checked_connection(kafka, kafka_config, read=[topics.states], write=[topics.states])
+    connection = cluster_connection(kafka, kafka_config, topics, read=[topics.states], write=[topics.states])
     with observed(connection, topic_prefix) as (view, states):
         tenant = next((tenant for tenant in tenants_of(view, states) if tenant.mount_point == name), None)
     if tenant is None:
@@ -129,14 +130,12 @@ def tenant_named(text: str) -> str:
 @contextmanager
 def observed(kafka: KafkaConnection, topic_prefix: str) -> Iterator[tuple[ClusterView, StateView]]:
     """Load a cluster's sessions and retained messages, and follow them for the time of a block."""
-    try:
-        with (
-            open_cluster(ClusterSettings(kafka, topic_prefix)) as cluster,
-            loaded(*follow_cluster(kafka, cluster.names)) as view,
-        ):
-            yield view, cluster.states.view
-    except ClusterError as error:
-        raise AdminError(f"{error}.") from error
+    with (
+        reported_as(AdminError, ClusterError),
+        open_cluster(ClusterSettings(kafka, topic_prefix)) as cluster,
+        loaded(*follow_cluster(kafka, cluster.names)) as view,
+    ):
+        yield view, cluster.states.view
 
 
 class TenantPage:

@@ -1,6 +1,7 @@
 """`sluicemq topics`: create, check, repair, grow and describe the Kafka topics."""
 
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import Annotated, Literal
 
 import typer
@@ -21,28 +22,30 @@ from admin.cli.kafka_options import (
 from admin.cli.ordering_option import OrderingRule, ordering_rules
 from admin.cli.topic_acls import acls
 from admin.cli.topic_growth import grow
-from admin.errors import AdminError, UsageError
-from admin.formatting import counted
-from admin.kafka_errors import admin_errors
-from admin.kafka_requirements import (
+from admin.errors import AdminError, UsageError, reported_as
+from admin.topic_audit import DEFAULT_PARTITIONS, TopicAudit, is_advisory, shared_topics
+from sluicemq.formats.message_topics import DEFAULT_PREFIX, LARGEST_PACKET_BYTES, MAX_PACKET_BYTES
+lazy from admin.formatting import counted
+lazy from admin.kafka_errors import admin_errors
+lazy from admin.kafka_requirements import (
     access_warnings,
     cluster_problems,
     group_problems,
     missing_requests,
     version_warnings,
 )
-from admin.kafka_topics import AUTOMATIC, Difference, TopicAdministration, topic_administration
-from admin.topic_audit import DEFAULT_PARTITIONS, TopicAudit, is_advisory, shared_topics
-from admin.topic_ordering import establish_rules, require_rules
-from admin.topic_repair import obstacle, plan_replicas, repair_topics, retention_effects
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from contracts.ordering import OrderingRules
-from contracts.record_sizes import sized_for
-from contracts.sizing import client_partitions
-from identity.changes import record_change
-from kafkaio.ordering import read_rules
-from sluicemq.formats.errors import ContractError
-from sluicemq.formats.message_topics import DEFAULT_PREFIX, LARGEST_PACKET_BYTES, MAX_PACKET_BYTES
+lazy from admin.kafka_topics import AUTOMATIC, Difference, TopicAdministration, topic_administration
+lazy from admin.topic_ordering import establish_rules, require_rules
+lazy from admin.topic_repair import obstacle, plan_replicas, repair_topics, retention_effects
+lazy from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+lazy from sluicemq.contracts.ordering import OrderingRules
+lazy from sluicemq.contracts.record_sizes import sized_for
+lazy from sluicemq.contracts.sizing import client_partitions
+lazy from sluicemq.formats.errors import ContractError
+lazy from sluicemq.identity.changes import record_change
+lazy from sluicemq.kafka_config.errors import KafkaAccessError, KafkaNotReadyError, OtherVersionError
+lazy from sluicemq.kafka_io.ordering import read_rules
+lazy from sluicemq.kafka_io.version_check import check_version
 
 app = typer.Typer(
     help="Create, check, repair, grow and describe the Kafka topics of a cluster.", no_args_is_help=True
@@ -151,7 +154,7 @@ def create(
             if created:
                 record_change(f"Created {counted(len(created), 'Kafka topic')}", topics=created)
         notify(*([f"Created {name}" for name in created] or ["All topics already exist."]))
-        notify(_rules_line(administration, names))
+        notify(_rules_line(administration, names), *_version_warnings(administration, names))
         differences = _audit(administration, names, replication_factor, max_packet_size).differences(topics)
     if differences:
         _print(differences)
@@ -298,6 +301,14 @@ def _shared_topics(
     )
 
 
+def _version_warnings(administration: TopicAdministration, names: KafkaTopics) -> Iterator[str]:
+    try:
+        with suppress(KafkaAccessError, KafkaNotReadyError):  # `_rules_line` has said so
+            check_version(administration.admin.connection, names)
+    except OtherVersionError as error:
+        yield f"Warning: {error}."
+
+
 def _rules_line(
     administration: TopicAdministration, names: KafkaTopics, required: OrderingRules | None = None
 ) -> str:
@@ -318,10 +329,8 @@ def _node_topics(names: KafkaTopics, nodes: list[str] | None, role: str) -> list
     if role != "combined" and not nodes:
         raise UsageError(f"--role {role} applies to no node: add --node.")
     topics_of = names.of_edge if role == "edge" else names.of_node
-    try:
+    with reported_as(UsageError, ContractError):
         return [topic for node in dict.fromkeys(nodes or []) for topic in topics_of(node)]
-    except ContractError as error:
-        raise UsageError(f"{error}.") from error
 
 
 def _audit(

@@ -16,18 +16,18 @@ from admin.cli.kafka_options import (
     KafkaConfig,
     KafkaServers,
     TopicPrefix,
-    checked_connection,
+    cluster_connection,
 )
-from admin.errors import UsageError
+from admin.errors import UsageError, reported_as
 from admin.traced_messages import TracedMessage, TracedMessages, describe_step, is_failure, step_time_ms
-from admin.traces import Trace
-from contracts.kafka_topics import KafkaTopics
-from contracts.trace_record import LONGEST_SECONDS
-from sluicemq.formats.errors import ContractError, TopicError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.formats.times import duration_seconds
-from sluicemq.formats.topics import validate_filter
-from telemetry.escaping import printable
+lazy from admin.traces import Trace
+lazy from sluicemq.contracts.kafka_topics import KafkaTopics
+lazy from sluicemq.contracts.trace_record import LONGEST_SECONDS
+lazy from sluicemq.formats.errors import ContractError, TopicError
+lazy from sluicemq.formats.times import duration_seconds
+lazy from sluicemq.formats.topics import validate_filter
+lazy from sluicemq.telemetry.escaping import printable
 
 _LIVE_PER_SECOND = 4
 MAX_MESSAGES = 12
@@ -96,13 +96,13 @@ def trace(
     if not client and not topic:
         raise UsageError("Nothing to trace: give --client, --topic or both.")
     seconds = parse_seconds(for_)
-    try:
+    with reported_as(UsageError, ContractError, TopicError):
         topics = KafkaTopics(topic_prefix)
         if topic:
             validate_filter(topic)
-    except (ContractError, TopicError) as error:
-        raise UsageError(f"{error}.") from error
-    connection = checked_connection(kafka, kafka_config, read=[topics.trace_steps], write=[topics.traces])
+    connection = cluster_connection(
+        kafka, kafka_config, topics, read=[topics.trace_steps], write=[topics.traces]
+    )
     traced = Trace(connection, topics, client or None, topic or None)
     what = " or ".join(
         part for part in (client and f"client {client!r}", topic and f"topics {topic!r}") if part

@@ -29,17 +29,17 @@ from admin.cli.kafka_options import (
 )
 from admin.cli.ordering_option import OrderingRule, ordering_rules
 from admin.errors import PartError, UsageError
-from admin.stack.administration import Administration, can_administrate
-from admin.stack.embedded import Stack, StackOptions, embedded_stack
-from admin.stack.growing import grow_stack
-from admin.stack.health_watch import watching_health
 from admin.stack.kafka import HEAP_MIB
-from configuration.sources import file_path
 from sluicemq.formats.archive import ArchiveFormat
-from sluicemq.formats.errors import TopicError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.formats.patterns import TopicPattern
-from telemetry.disk_reserve import RESERVE_MIB, RESERVE_VARIABLE
+from sluicemq.telemetry.disk_reserve import RESERVE_MIB, RESERVE_VARIABLE
+lazy from admin.stack.administration import Administration, can_administrate
+lazy from admin.stack.embedded import Stack, StackOptions, embedded_stack
+lazy from admin.stack.growing import grow_stack
+lazy from admin.stack.health_watch import watching_health
+lazy from sluicemq.configuration.sources import file_path
+lazy from sluicemq.formats.errors import TopicError
+lazy from sluicemq.formats.patterns import TopicPattern
 
 ADMINISTRATION_PORT = 8083
 WEBSOCKET_PORT = 8084
@@ -288,7 +288,7 @@ def up(
         if grow:
             grow_stack(options, notify)
         with embedded_stack(options, notify) as stack, _awaiting_sinks(stack):
-            print(ready_line(stack), flush=True)  # noqa: T201  (the line that scripts wait for)
+            print(f"READY {stack_json(stack)}", flush=True)  # noqa: T201  (the line that scripts wait for)
             if not stack.mqtt:
                 notify("No node accepts MQTT clients, so `sluicemq backup` now makes an exact copy.")
             if stack.administration:
@@ -323,11 +323,6 @@ def announce_console(administration: Administration, *, is_own: bool) -> None:
     setting = f"SLUICEMQ_DATABASE={administration.database} " if is_own else ""
     config = f" --config {shlex.quote(str(file))}" if (file := file_path()) else ""
     notify(f"No users exist yet. Create the administrator with:  {setting}sluicemq users add NAME{config}")
-
-
-def ready_line(stack: Stack) -> str:
-    """The line that announces that the stack accepts clients."""
-    return f"READY {stack_json(stack)}"
 
 
 def stack_json(stack: Stack) -> str:

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 
-from admin.clients.commands import ROUND_TRIPS, TIMEOUT_SECONDS, Commands, CommandSender
+from admin.clients.commands import ROUND_TRIPS, TIMEOUT_SECONDS, Commands
 from admin.clients.delayed import Outcome, Pending
 from admin.clients.errors import (
     ClusterTimeoutError,
@@ -16,26 +16,26 @@ from admin.clients.errors import (
 from admin.clients.follower import KafkaFollower
 from admin.clients.handover import Handover, hand_over
 from admin.clients.outcomes import recorded
-from admin.clients.payloads import PayloadReader, Payloads
-from admin.clients.publishing import MessagePublisher, Publisher
-from admin.clients.queued import QueueCounter, QueuedMessages
+from admin.clients.payloads import Payloads
+from admin.clients.publishing import Publisher
+from admin.clients.queued import QueuedMessages
 from admin.clients.topic_watch import TopicWatch, read_publishes
 from admin.clients.view import ClusterView, follow_cluster
-from contracts import delayed_record
-from contracts.command_answer import MOVED, NO_SESSION, NOT_CONNECTED, CommandAnswer
-from contracts.kafka_topics import KafkaTopics
-from contracts.publish_record import PublishRecord
-from contracts.session_event import CHANGE, CLEAR, DISCONNECT, Subscription
-from contracts.session_record import CONNECTED
-from contracts.subscription_record import SubscriptionRecord
-from identity.changes import record_change
-from kafkaio import Kafka
-from kafkaio.writing import Writer
+from sluicemq.contracts import delayed_record
+from sluicemq.contracts.command_answer import MOVED, NO_SESSION, NOT_CONNECTED, CommandAnswer
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.session_event import CHANGE, CLEAR, DISCONNECT, Subscription
+from sluicemq.contracts.session_record import CONNECTED
+from sluicemq.contracts.subscription_record import SubscriptionRecord
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.mount_points import MountPoint, split_client_id
 from sluicemq.formats.topics import EXCLUSIVE_PREFIX, canonical_filter, validate_filter
-from sluicemq.kafka.timeouts import round_trip
-from stores.port import Store
+from sluicemq.identity.changes import record_change
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.writing import Writer
+from sluicemq.stores.port import Store
 
 _REJECTIONS = {
     0x87: "the client's access rules do not allow it",
@@ -56,15 +56,15 @@ class AdministeredClients:
     """The client operations behind the API's routes."""
 
     view: ClusterView
-    commands: CommandSender
-    publisher: MessagePublisher
-    payloads: PayloadReader
-    waiting: QueueCounter
+    commands: Commands
+    publisher: Publisher
+    payloads: Payloads
+    waiting: QueuedMessages
+    topics: TopicWatch
     close: Callable[[], None] = lambda: None
     """Releases all resources."""
     limit: Callable[[float, float], float] = lambda seconds, _: seconds
     """Extends a limit in seconds by a number of round trips to Kafka."""
-    topics: TopicWatch | None = None
 
     def disconnect(self, client_id: str) -> None:
         """Disconnect a client.
@@ -237,10 +237,7 @@ class AdministeredClients:
 
     def _connection(self, client_id: str) -> str:
         with self.view.reading() as view:
-            session = view.sessions.get(client_id)
-        if session is None:
-            raise _no_session(client_id)
-        return session.connection
+            return view.sessions.existing(client_id).connection
 
     def _send(
         self, client_id: str, action: str, subscriptions: tuple[Subscription, ...] = (), filters: tuple[str, ...] = ()
@@ -250,7 +247,7 @@ class AdministeredClients:
         while True:
             answer = self.commands.send(client_id, action, subscriptions, filters)
             if answer.outcome == NO_SESSION:
-                raise _no_session(client_id)
+                raise NotFoundError(f"client {client_id!r} has no session")
             if answer.outcome != MOVED:
                 return answer
             if time.monotonic() - began_at > self.limit(TIMEOUT_SECONDS, ROUND_TRIPS):
@@ -281,7 +278,7 @@ def open_clients(kafka: Kafka, prefix: str, open_store: Callable[[], Store] | No
     following.start()
     return AdministeredClients(
         view, Commands(kafka, topics, writer), Publisher(kafka, topics, writer), Payloads(kafka, topics), waiting,
-        lambda: _close(following, waiting, watch), round_trip(kafka).limit, watch,
+        watch, lambda: _close(following, waiting, watch), round_trip(kafka).limit,
     )  # fmt: skip
 
 
@@ -308,7 +305,3 @@ def _options(subscription: Subscription | SubscriptionRecord) -> tuple[object, .
         subscription.retain_handling,
         subscription.subscription_id or None,
     )
-
-
-def _no_session(client_id: str) -> NotFoundError:
-    return NotFoundError(f"client {client_id!r} has no session")

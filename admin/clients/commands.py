@@ -5,45 +5,25 @@ import uuid
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from functools import partial
-from typing import Protocol
 
 from admin.clients.asking import ask
 from admin.clients.errors import ClusterTimeoutError, NotReadyError
-from contracts import command_answer, session_event
-from contracts.command_answer import CommandAnswer
-from contracts.kafka_topics import KafkaTopics
-from contracts.session_event import HAND_OVER, CommandGiven, Subscription
-from kafkaio import Kafka, KafkaException
-from kafkaio.offsets import Offsets
-from kafkaio.topics import create_topics
-from kafkaio.writing import Record, Writer
+from sluicemq.contracts import command_answer, session_event
+from sluicemq.contracts.command_answer import CommandAnswer
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.session_event import HAND_OVER, CommandGiven, Subscription
 from sluicemq.formats.errors import RecordError
-from sluicemq.kafka.errors import KafkaNotReadyError
-from sluicemq.kafka.timeouts import round_trip
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io import Kafka, KafkaException
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.topics import create_topics
+from sluicemq.kafka_io.writing import Record, Writer
 
 TIMEOUT_SECONDS = 15.0
 """A gateway needs about ten seconds to take over another's sessions."""
 ROUND_TRIPS = 16
 """Kafka requests in series until a command has taken effect: up to three transactions, and their readers."""
-
-
-class CommandSender(Protocol):
-    """The interface of `Commands`."""
-
-    def send(
-        self,
-        client_id: str,
-        action: str,
-        subscriptions: Sequence[Subscription] = (),
-        filters: Sequence[str] = (),
-    ) -> CommandAnswer:
-        """Send a command for a client's session and block until it is answered."""
-
-    def hand_over(self, holders: Mapping[str, str], successor: str) -> None:
-        """Write a `HAND_OVER` for each client id and its session's credentials, without awaiting the answers."""
-
-    def newest_publishes(self) -> tuple[int, ...]:
-        """Return the last offset of each partition of `tbmq.msg.all`: a new subscription's floors."""
 
 
 class Commands:

@@ -8,17 +8,17 @@ import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Protocol, cast
+from typing import cast
 
-from kafkaio import Kafka, KafkaException, TopicPartition
-from kafkaio.batches import Batch
-from kafkaio.offsets import Offsets
-from kafkaio.reader import LogReader
-from kafkaio.records import position_of, record_headers
-from kafkaio.topics import partition_counts
 from sluicemq.formats.errors import RecordError
-from sluicemq.kafka.errors import KafkaNotReadyError
-from sluicemq.kafka.timeouts import START_SECONDS, Backoff, round_trip
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_config.timeouts import START_SECONDS, Backoff, round_trip
+from sluicemq.kafka_io import Kafka, KafkaException, TopicPartition
+from sluicemq.kafka_io.batches import Batch
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.reader import LogReader
+from sluicemq.kafka_io.records import position_of, record_headers
+from sluicemq.kafka_io.topics import partition_counts
 
 log = logging.getLogger(__name__)
 
@@ -56,16 +56,6 @@ class ViewStatus:
     """The total lag in offsets, up to a second old."""
     loaded_in_ms: int | None = None
     """The duration of the initial load; None until it completes."""
-
-
-class Follower(Protocol):
-    """The interface of `KafkaFollower`."""
-
-    def status(self) -> ViewStatus:
-        """Return the view's state and progress."""
-
-    def wait_for(self, predicate: Callable[[], bool], seconds: float) -> bool:
-        """Wait for a predicate, evaluated under the view's lock. Return False on timeout."""
 
 
 RecordHandler = Callable[[Entry], None]

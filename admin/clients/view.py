@@ -6,13 +6,13 @@ from contextlib import contextmanager
 
 from admin.clients.delayed import DelayedMessages
 from admin.clients.errors import NotReadyError
-from admin.clients.follower import LOADING, UP, Entry, Follower, KafkaFollower
+from admin.clients.follower import LOADING, UP, Entry, KafkaFollower
 from admin.clients.retained import RetainedMessages
 from admin.clients.sessions import SessionsView
 from admin.clients.subscriptions import SubscriptionsView
-from contracts.kafka_topics import KafkaTopics
-from contracts.wall_clock import epoch_ms
-from kafkaio import Kafka
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.kafka_io import Kafka
 
 _POLL_SECONDS = 0.5
 
@@ -26,7 +26,7 @@ class ClusterView:
         self.subscriptions = SubscriptionsView()
         self.retained = RetainedMessages()
         self.delayed = DelayedMessages()
-        self.follower: Follower
+        self.follower: KafkaFollower
 
     @contextmanager
     def reading(self) -> Iterator[ClusterView]:

@@ -2,8 +2,8 @@
 
 import threading
 import time
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
+from collections.abc import Mapping
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -20,17 +20,16 @@ from admin.cluster.readers import Readers
 from admin.cluster.recent import RecentSamples, Sample
 from admin.cluster.running_traces import RunningTraces
 from admin.cluster.sinks import Sinks, SinkUrls
-from admin.cluster.states import ALIVE, GONE, Seen, StateReader, States, StateView
+from admin.cluster.states import ALIVE, GONE, Seen, StateReader, StateView
 from admin.cluster.topic_list import TopicList
-from admin.errors import AdminError, KafkaUnavailableError
+from admin.errors import KafkaUnavailableError
 from admin.traces import Trace
-from contracts.kafka_topics import KafkaTopics
-from contracts.session_census import Census
-from contracts.state_record import gateway_key, integration_key, router_key, sink_key
-from kafkaio import Kafka
-from kafkaio.settings_log import SettingsLog
-from sluicemq.formats.errors import ContractError
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.session_census import Census
+from sluicemq.contracts.state_record import gateway_key, integration_key, router_key, sink_key
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
+from sluicemq.kafka_io import Kafka
+from sluicemq.kafka_io.settings_log import SettingsLog
 
 _SESSION_COUNT_TTL_SECONDS = 5.0
 """How long the session count is cached, so that polling does not load Kafka."""
@@ -49,17 +48,10 @@ class ObservedCluster:
     """A monitored cluster. Methods are blocking and thread-safe; call `close` when done."""
 
     def __init__(
-        self, settings: ClusterSettings, reader: States | None = None, kafka: KafkaObserver | None = None
+        self, settings: ClusterSettings, reader: StateReader | None = None, kafka: KafkaObserver | None = None
     ) -> None:
-        """Start reading without waiting for Kafka. Tests pass fakes as `reader` and `kafka`.
-
-        Raises:
-            AdminError: The topic prefix is invalid.
-        """
-        try:
-            self.names = KafkaTopics(settings.topic_prefix)
-        except ContractError as error:
-            raise AdminError(f"{error}.") from error
+        """Start reading without waiting for Kafka. Tests pass fakes as `reader` and `kafka`."""
+        self.names = KafkaTopics(settings.topic_prefix)
         self._bootstrap = settings.kafka
         self._reader = reader or StateReader(settings.kafka, self.names.states)
         self.kafka = kafka or KafkaObserver(settings.kafka)
@@ -74,7 +66,7 @@ class ObservedCluster:
         self._counting = threading.Lock()
 
     @property
-    def states(self) -> States:
+    def states(self) -> StateReader:
         """The components' state records, after the initial load.
 
         Raises:
@@ -107,11 +99,6 @@ class ObservedCluster:
         return overview(states.view, census, trouble or why)
 
     @property
-    def nodes(self) -> list[str]:
-        """The ids of all known nodes, running or not."""
-        return [state.node for state, _ in self.states.view.gateways()]
-
-    @property
     def node_roles(self) -> dict[str, str]:
         """Each node's role, by node id."""
         return {state.node: state.role for state, _ in self.states.view.gateways()}
@@ -133,11 +120,9 @@ class ObservedCluster:
     @property
     def share_strategies(self) -> dict[str, str]:
         """The running gateways' strategy for each share group; the empty name holds the default."""
-        gateways = self.states.view.gateways()
         found: dict[str, str] = {}
-        for state, seen in gateways:
-            if seen.liveness == ALIVE:
-                found |= state.share_strategies
+        for state in self.states.view.running_nodes():
+            found |= state.share_strategies
         return found
 
     def settings_log(self) -> SettingsLog:
@@ -224,11 +209,6 @@ def _require_retired(kind: str, name: str, known: Mapping[str, Seen]) -> None:
         raise ConflictError(f"{name} is running: stop it first")
 
 
-@contextmanager
-def open_cluster(settings: ClusterSettings) -> Iterator[ObservedCluster]:
+def open_cluster(settings: ClusterSettings) -> closing[ObservedCluster]:
     """Open a cluster and close it on exit."""
-    cluster = ObservedCluster(settings)
-    try:
-        yield cluster
-    finally:
-        cluster.close()
+    return closing(ObservedCluster(settings))

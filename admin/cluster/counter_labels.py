@@ -10,12 +10,16 @@ LABELS = {
     "connects": "Clients accepted",
     "refused": "Clients rejected",
     "unauthorized": "Clients rejected: blocked or unauthenticated",
+    "connects_turned_away": "Clients closed without a CONNACK: node busy or unavailable",
+    "connects_abandoned": "Clients that left before their CONNACK",
+    "sessions_not_kept": "Sessions made clean: no store",
     "takeovers": "Clients disconnected: taken over",
     "sessions_refused": "CONNECTs refused: the session is another login's",
     "protocol_errors": "Clients disconnected: protocol error",
     "deliveries_stalled": "Deliveries stalled: client does not acknowledge",
     "disconnected_slow": "Clients disconnected: queue full",
     "unauthorized_subscriptions": "Filters rejected: not authorized",
+    "subscriptions_over_quota": "Filters rejected: quota",
     "bytes_received": "Bytes received from clients",
     "bytes_sent": "Bytes sent to clients",
     "publishes": "Publishes received",
@@ -38,6 +42,7 @@ LABELS = {
     "deleted_unread": "Records deleted by retention before a coordinator read them",
     "disk_refused": "Publishes rejected: disk nearly full",
     "retained_refused": "Publishes rejected: retained quota",
+    "retained_not_stored": "Publishes not retained: retained quota",
     "retained_copies": "Retained messages sent",
     "retained_put_right": "Retained messages rewritten in order",
     "delayed_accepted": "Delayed messages accepted",
@@ -65,6 +70,5 @@ LABELS = {
 
 
 def labelled(counters: Mapping[str, int]) -> list[tuple[str, str]]:
-    """Labels and values. Counters of a newer release come last, under their own names."""
-    names = [name for name in LABELS if name in counters] + sorted(counters.keys() - LABELS.keys())
-    return [(LABELS.get(name, name), f"{counters[name]:,}") for name in names]
+    """Labels and values."""
+    return [(label, f"{counters[name]:,}") for name, label in LABELS.items() if name in counters]

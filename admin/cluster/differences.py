@@ -5,14 +5,21 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from admin.cluster.states import ALIVE, StateView
 from admin.formatting import first_few
-from configuration.cluster_settings import (
+from sluicemq.configuration.cluster_settings import (
     COMPARED,
     COMPARED_ON_COORDINATORS,
     PROVIDERS,
     default_text,
 )
-from contracts.cluster_settings import APPLICATION_CLIENTS, BINDING, MAY_DIFFER, STORE, quoted, shortened
-from contracts.state_record import COORDINATOR, EDGE
+from sluicemq.contracts.cluster_settings import (
+    APPLICATION_CLIENTS,
+    BINDING,
+    MAY_DIFFER,
+    STORE,
+    quoted,
+    shortened,
+)
+from sluicemq.contracts.state_record import COORDINATOR, EDGE
 
 Difference = tuple[str, str, str]
 """A setting's name, the kind of difference, and the rest of a sentence that begins with the name."""
@@ -80,14 +87,14 @@ def _between_nodes(view: StateView, name: str, alternative: str) -> Iterator[Dif
 
 
 def _store_ids(view: StateView) -> Iterable[tuple[str, str | None]]:
-    nodes = [(state.node, state.store_id) for state, seen in view.gateways() if seen.liveness == ALIVE]
+    nodes = [(state.node, state.store_id) for state in view.running_nodes()]
     return nodes + [(state.name, state.store_id) for state, seen in view.sinks() if seen.liveness == ALIVE]
 
 
 def _node_values(view: StateView, name: str) -> Iterator[tuple[str, str | None]]:
     other_role = EDGE if name in COMPARED_ON_COORDINATORS else COORDINATOR
-    for state, seen in view.gateways():
-        if seen.liveness != ALIVE or state.role == other_role:
+    for state in view.running_nodes():
+        if state.role == other_role:
             continue
         if name == PROVIDERS:
             yield state.node, ",".join(state.authentication.providers)

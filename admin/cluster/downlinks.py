@@ -9,13 +9,13 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 
 from admin.cluster.states import StateReader, StateView
-from contracts import typed_json
-from contracts.kafka_topics import KafkaTopics
-from contracts.router_record import REMOVALS, Removal
-from contracts.wall_clock import epoch_ms
-from kafkaio import Kafka, KafkaException
-from kafkaio.preflight import denied_topics
-from kafkaio.writing import Writer
+from sluicemq.contracts import typed_json
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.router_record import REMOVALS, Removal
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.kafka_io import Kafka, KafkaException
+from sluicemq.kafka_io.preflight import denied_topics
+from sluicemq.kafka_io.writing import Writer
 
 WAIT_SECONDS = 120
 """The router needs a rollover, which loads its whole table."""
@@ -64,10 +64,10 @@ def paused_if_allowed(kafka: Kafka, topics: KafkaTopics, target: str) -> Iterato
 
 
 def _await_router(view: StateView, target: str) -> bool:
-    """Wait until no router writes there; False if one is stuck or of an earlier release."""
+    """Wait until no router writes there; False if one is stuck."""
     deadline = time.monotonic() + WAIT_SECONDS
-    while (router := view.active_router()) and target not in (router[0].paused_downlinks or ()):
-        if router[0].paused_downlinks is None or time.monotonic() >= deadline:
+    while (router := view.active_router()) and target not in router[0].paused_downlinks:
+        if time.monotonic() >= deadline:
             return False
         time.sleep(_POLL_SECONDS)
     return True

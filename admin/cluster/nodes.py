@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from admin.cluster.overview import UNKNOWN, router_state, summary
-from admin.cluster.states import ALIVE, StateView
-from contracts.state_record import (
+from admin.cluster.states import StateView
+from sluicemq.contracts.state_record import (
     COMBINED,
     EDGE,
     AdmissionState,
@@ -15,7 +15,7 @@ from contracts.state_record import (
     RouterSeen,
     SpoolState,
 )
-from telemetry.counters import Counters
+from sluicemq.telemetry.counters import Counters
 
 
 @dataclass(frozen=True)
@@ -53,7 +53,7 @@ class Node:
     drain_rate: float | None = None
     """Disconnects per second; 0 if it is not draining, null if it cannot."""
     admission: AdmissionState | None = None
-    """Its connects; null from a coordinator or an older release."""
+    """Its connects; null from a coordinator."""
 
 
 @dataclass(frozen=True)
@@ -165,7 +165,7 @@ def router_of(view: StateView) -> RouterDetails:
 
 def table_version(view: StateView) -> list[int | None]:
     """The table version confirmed by all running gateways, per partition of the subscription log."""
-    seen = [state.router.table_version for state, sighting in view.gateways() if sighting.liveness == ALIVE]
+    seen = [state.router.table_version for state in view.running_nodes()]
     known = [versions for versions in seen if versions]
     partitions = max(map(len, known), default=0)
     return [

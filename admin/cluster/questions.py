@@ -7,21 +7,20 @@ from functools import partial
 
 from admin.clients.asking import ask
 from admin.clients.errors import ClusterTimeoutError, ConflictError, NotReadyError
-from admin.cluster.states import ALIVE, StateView
-from contracts import client_activity, command_answer, hook_trial, typed_json
-from contracts.client_activity import ActivityWanted, ClientActivity
-from contracts.hook_trial import TrialResult, TrialWanted
-from contracts.kafka_topics import KafkaTopics
-from contracts.wall_clock import epoch_ms
-from kafkaio import Kafka, KafkaException, Message
-from kafkaio.writing import Record, Writer
+from admin.cluster.states import StateView
+from sluicemq.contracts import client_activity, command_answer, hook_trial, typed_json
+from sluicemq.contracts.client_activity import ActivityWanted, ClientActivity
+from sluicemq.contracts.hook_trial import TrialResult, TrialWanted
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.errors import RecordError
-from sluicemq.kafka.errors import KafkaNotReadyError
-from sluicemq.kafka.timeouts import round_trip
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.kafka_io import Kafka, KafkaException, Message
+from sluicemq.kafka_io.writing import Record, Writer
 
 _NODE_SECONDS = 5.0
 _NODE_ROUND_TRIPS = 12  # an edge's answer passes through a coordinator's transaction
-_ANSWERING_FORMAT = 3  # the release that introduced this record format is the first that answers
 
 
 class Questions:
@@ -35,13 +34,11 @@ class Questions:
 
     def activity(self, node: str, client_id: str, topic: str | None = None) -> ClientActivity:
         """What a node knows about a client, and whether that may receive a topic."""
-        running = {state.node: state for state, seen in self._states.gateways() if seen.liveness == ALIVE}
+        running = {state.node: state for state in self._states.running_nodes()}
         if node not in running:
             raise ConflictError(f"its node {node} is not running, or cannot reach Kafka")
-        if running[node].record_format < _ANSWERING_FORMAT:
-            raise ConflictError(f"its node {node} runs an older release")
         wanted = ActivityWanted(uuid.uuid4().hex, client_id, topic)
-        node_round_trip = (running[node].kafka_round_trip_ms or 0) / 1_000
+        node_round_trip = running[node].kafka_round_trip_ms / 1_000
         seconds = _NODE_SECONDS + _NODE_ROUND_TRIPS * node_round_trip
         request = Record(self._topics.disconnects(node), *client_activity.encode_request(wanted))
         answer = self._ask(f"its node {node}", request, self._topics.command_answers, wanted.command, seconds)

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from admin.cluster.states import ALIVE, UNRESPONSIVE, StateView
-from contracts.state_record import FailingCheck
+from sluicemq.contracts.state_record import FailingCheck
 
 SUPERSEDED = "superseded"
 """The state of a router whose last report claims the role that another has taken since."""
@@ -14,7 +14,6 @@ class RouterInstance:
     """One router, active or not."""
 
     router_id: str
-    """Empty for a version without standbys."""
     is_active: bool
     """True for at most one."""
     state: str

@@ -1,27 +1,15 @@
 """The offsets of sinks, which store them in their database instead of a consumer group."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass
 
-from contracts.kafka_topics import KafkaTopics
-from stores import StoreError, open_store
-from stores.historical import StatisticsStore
-from stores.messages import MessageStore
-from stores.port import Store
-from stores.store_id import IdentifiedStore
-
-Positions = Callable[[Iterable[int]], dict[int, int | None]]
-"""Partitions → the next offset of each; None if nothing is stored."""
-
-
-@dataclass(frozen=True)
-class Sink:
-    """One sink's database."""
-
-    name: str
-    topic: str
-    """The Kafka topic that it reads."""
-    positions: Positions
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.stores import StoreError, StoreUnavailableError, StoreUrlError, open_store
+from sluicemq.stores.port import Store
+from sluicemq.stores.store_id import IdentifiedStore
+lazy from sluicemq.stores.historical import StatisticsStore
+lazy from sluicemq.stores.messages import MessageStore
 
 
 @dataclass(frozen=True)
@@ -43,7 +31,6 @@ class Sinks:
         self._topics = topics
         self._statistics: StatisticsStore | None = None
         self._messages: MessageStore | None = None
-        self._opened: dict[str, Sink] = {}
         self._store: Store | None = None
 
     @property
@@ -87,12 +74,16 @@ class Sinks:
         }
         return {name: topic for name, (url, topic) in sinks.items() if url is not None}
 
+    def check_versions(self) -> None:
+        """Raise `StoreVersionError` for a database of another release, which would otherwise look unavailable."""
+        for name in self.names():
+            with suppress(StoreUnavailableError, StoreUrlError):
+                self._positions(name, [0])
+
     def positions(self, name: str, partitions: Iterable[int]) -> dict[int, int | None] | None:
         """A sink's next offsets; None while its database is unavailable."""
         try:
-            if name not in self._opened:
-                self._opened[name] = self._open(name)
-            return self._opened[name].positions(partitions)
+            return self._positions(name, partitions)
         except StoreError:
             return None
 
@@ -118,14 +109,13 @@ class Sinks:
             self._store = open_store(self._urls.store or "", prefix=self._topics.prefix)
         return self._store
 
-    def _open(self, name: str) -> Sink:
+    def _positions(self, name: str, partitions: Iterable[int]) -> dict[int, int | None]:
         topic = self.names()[name]
         if topic == self._topics.historical:
-            return Sink(name, topic, self.statistics().positions)
+            return self.statistics().positions(partitions)
         if topic == self._topics.publishes:
-            return Sink(name, topic, self.messages().positions)
-        store = self._session_store()
-        return Sink(name, topic, lambda partitions: _persisted(store, partitions))
+            return self.messages().positions(partitions)
+        return _persisted(self._session_store(), partitions)
 
 
 def _persisted(store: Store, partitions: Iterable[int]) -> dict[int, int | None]:

@@ -4,12 +4,11 @@ import threading
 import time
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from typing import Protocol, override
 
 from admin.errors import KafkaUnavailableError
-from contracts import state_record, tenant_record
-from contracts.cluster_settings import KEY_PREFIX, RecordedSettings
-from contracts.state_record import (
+from sluicemq.contracts import cluster_version, state_record, tenant_record
+from sluicemq.contracts.cluster_settings import KEY_PREFIX, RecordedSettings
+from sluicemq.contracts.state_record import (
     ComponentState,
     GatewayState,
     IntegrationState,
@@ -17,14 +16,14 @@ from contracts.state_record import (
     SinkState,
     unresponsive_after,
 )
-from contracts.tenant_record import TenantRecords
-from kafkaio import OFFSET_BEGINNING, Kafka, KafkaError, KafkaException, TopicPartition
-from kafkaio.batches import Batch, last_per_key, offset_of
-from kafkaio.offsets import Offsets
-from kafkaio.reader import LogReader
-from kafkaio.writing import Writer
+from sluicemq.contracts.tenant_record import TenantRecords
 from sluicemq.formats.errors import RecordError
-from sluicemq.kafka.timeouts import START_SECONDS, round_trip
+from sluicemq.kafka_config.timeouts import START_SECONDS, round_trip
+from sluicemq.kafka_io import OFFSET_BEGINNING, Kafka, KafkaError, KafkaException, TopicPartition
+from sluicemq.kafka_io.batches import Batch, last_per_key, offset_of
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.reader import LogReader
+from sluicemq.kafka_io.writing import Writer
 
 ALIVE, UNRESPONSIVE, STOPPED = "living", "silent", "stopped"
 """The values are part of the HTTP API."""
@@ -69,6 +68,8 @@ class StateView:
     own_store_id: str | None = None
     """The id of the session store that this process reads; empty if that has none, None if unknown."""
     tenants: TenantRecords = field(default_factory=TenantRecords)
+    version: int = cluster_version.VERSION
+    """The cluster's."""
 
     @classmethod
     def of(cls, reports: Iterable[ComponentState]) -> StateView:
@@ -80,6 +81,9 @@ class StateView:
 
     def take(self, key: bytes | None, value: bytes | None, *, is_new: bool) -> None:
         """Apply a record, skipping it if it is malformed."""
+        if key == cluster_version.KEY:
+            self.version = cluster_version.decode(value)
+            return
         if key and key.startswith(KEY_PREFIX):
             self.settings.take(key, value)
             return
@@ -98,17 +102,15 @@ class StateView:
 
     def gateways(self) -> list[tuple[GatewayState, Seen]]:
         """The nodes of all roles, by node id."""
-        found = [(state, self._seen(state, at)) for state, at in list(self._found.values())
-                 if isinstance(state, GatewayState)]  # fmt: skip
-        return sorted(found, key=lambda pair: pair[0].node)
+        return sorted(self._of(GatewayState), key=lambda pair: pair[0].node)
+
+    def running_nodes(self) -> list[GatewayState]:
+        """Those that still report, by node id."""
+        return [state for state, seen in self.gateways() if seen.liveness == ALIVE]
 
     def routers(self) -> list[tuple[RouterState, Seen]]:
         """All routers, by id. One that ended without a stable id is omitted once another has started."""
-        found = [
-            (state, self._seen(state, at))
-            for key, (state, at) in sorted(self._found.copy().items())
-            if isinstance(state, RouterState) and (key == state_record.ROUTER_KEY) == (not state.router_id)
-        ]
+        found = self._of(RouterState)
         last_start_ms = max((state.started_at_ms for state, _ in found), default=0)
         return [
             (state, seen)
@@ -131,48 +133,31 @@ class StateView:
 
     def sinks(self) -> list[tuple[SinkState, Seen]]:
         """All sinks, by name."""
-        found = sorted(self._found.copy().items())
-        return [(state, self._seen(state, at)) for _, (state, at) in found if isinstance(state, SinkState)]
+        return self._of(SinkState)
 
     def integrations(self) -> dict[str, Workers]:
         """The records of all workers, running or not, by integration."""
         found: dict[str, Workers] = {}
-        for _, (state, at) in sorted(self._found.copy().items()):
-            if isinstance(state, IntegrationState):
-                found.setdefault(state.name, []).append((state, self._seen(state, at)))
+        for state, seen in self._of(IntegrationState):
+            found.setdefault(state.name, []).append((state, seen))
         return dict(sorted(found.items()))
 
-    def _seen(self, state: ComponentState, at: float) -> Seen:
-        return Seen(state, max(0.0, self.clock() - at))
+    def _of[State: ComponentState](self, kind: type[State]) -> list[tuple[State, Seen]]:
+        return [
+            (state, Seen(state, max(0.0, self.clock() - at)))
+            for _, (state, at) in sorted(self._found.copy().items())
+            if isinstance(state, kind)
+        ]
 
 
-class States(Protocol):
-    """The interface of `StateReader`."""
-
-    view: StateView
-    trouble: str | None
-    """Why Kafka cannot be read; None while it can."""
-
-    def wait(self) -> bool:
-        """Wait for the initial load. Return False on timeout."""
-        ...
-
-    def forget(self, key: bytes) -> None:
-        """Delete a component's state record, or raise `KafkaUnavailableError`."""
-        ...
-
-    def close(self) -> None:
-        """Stop reading."""
-        ...
-
-
-class StateReader(States):
+class StateReader:
     """Follows `tbmq.sys.state` from the beginning in a thread."""
 
     def __init__(self, kafka: Kafka, topic: str) -> None:
         """Start reading."""
-        self.view = StateView()
+        self.view = StateView(version=cluster_version.UNNUMBERED)
         self.trouble: str | None = None
+        """Why Kafka cannot be read; None while it can."""
         self._writer = Writer(kafka)
         self._topic = topic
         self._loaded = threading.Event()
@@ -190,8 +175,8 @@ class StateReader(States):
         """Whether the end of the topic has been reached once."""
         return self._loaded.is_set()
 
-    @override
     def wait(self) -> bool:
+        """Wait for the initial load. Return False on timeout."""
         # The deadline runs from startup, so that polling callers do not pile up while Kafka is unavailable.
         deadline = self._began_at + self._round_trip.limit(START_SECONDS)
         return self._loaded.wait(max(0.0, deadline - time.monotonic()))

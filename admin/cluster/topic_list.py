@@ -4,16 +4,16 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 from admin.cluster.kafka import KafkaObserver
-from admin.kafka_topics import Difference, compare
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from contracts.record_sizes import (
+from admin.kafka_topics import compare
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.contracts.record_sizes import (
     RECORD_LIMIT,
     packet_limit,
     sized_for,
 )
-from contracts.state_record import EDGE
-from kafkaio.topics import configured_overrides
+from sluicemq.contracts.state_record import EDGE
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
+from sluicemq.kafka_io.topics import configured_overrides
 
 
 @dataclass(frozen=True)
@@ -157,9 +157,9 @@ class TopicList:
 def _differences(wanted: KafkaTopic | None, found: KafkaTopic | None) -> list[TopicDifference]:
     if wanted is None:
         return []
-    differences: list[Difference] = list(compare(wanted, found))
     return [
-        TopicDifference(difference.setting, difference.wanted, difference.found) for difference in differences
+        TopicDifference(difference.setting, difference.wanted, difference.found)
+        for difference in compare(wanted, found)
     ]
 
 

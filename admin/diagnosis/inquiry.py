@@ -1,25 +1,25 @@
 """Collects the facts about one client and one message: from the views, its node, the store and the router."""
 
 from admin.clients.errors import ClusterError
-from admin.clients.queued import QueueCounter
+from admin.clients.queued import QueuedMessages
 from admin.clients.sessions import ClientQuery
 from admin.clients.subscriptions import SubscriptionQuery
 from admin.clients.view import ClusterView
 from admin.cluster.cluster import ObservedCluster
-from admin.cluster.states import ALIVE, StateView
+from admin.cluster.states import StateView
 from admin.diagnosis.causes import Explanation, Facts, Question, explain, routed_topic
-from contracts.client_drops import ClientDrops, shortened
-from contracts.hook_trial import TrialResult, TrialWanted
-from contracts.session_event import APPLICATION
-from contracts.session_record import CONNECTED, SessionRecord
-from contracts.state_record import SESSION_SINK, SinkState
-from contracts.wall_clock import epoch_ms
+from sluicemq.contracts.client_drops import ClientDrops, shortened
+from sluicemq.contracts.hook_trial import TrialResult, TrialWanted
+from sluicemq.contracts.session_event import APPLICATION
+from sluicemq.contracts.session_record import CONNECTED, SessionRecord
+from sluicemq.contracts.state_record import SESSION_SINK, SinkState
+from sluicemq.contracts.wall_clock import epoch_ms
 
 _MOST_LISTED = 100  # similar ids, and members of a group
 
 
 def inquire(
-    question: Question, view: ClusterView, cluster: ObservedCluster, queues: QueueCounter
+    question: Question, view: ClusterView, cluster: ObservedCluster, queues: QueuedMessages
 ) -> Explanation:
     """Explain a question whose topic is valid. Blocking.
 
@@ -62,7 +62,7 @@ def _from_view(client_id: str, view: ClusterView) -> Facts:
 
 def _try_hooks(question: Question, cluster: ObservedCluster, notes: list[str]) -> TrialResult | None:
     router = cluster.states.view.active_router()
-    if router is None or router[1].liveness != ALIVE:
+    if router is None:
         notes.append("No router is running, so every message waits until one starts.")
         return None
     if not router[0].hooks or question.topic.startswith("$"):  # such topics bypass the hooks
@@ -75,7 +75,7 @@ def _try_hooks(question: Question, cluster: ObservedCluster, notes: list[str]) -
         return None
 
 
-def _is_queue_full(client_id: str, session: SessionRecord, states: StateView, queues: QueueCounter) -> bool:
+def _is_queue_full(client_id: str, session: SessionRecord, states: StateView, queues: QueuedMessages) -> bool:
     sink = _session_sink(states)
     stored = queues.of_device(client_id).stored
     if sink is not None and sink.queue_limit is not None and stored is not None:

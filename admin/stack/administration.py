@@ -10,7 +10,10 @@ from admin.errors import UsageError
 from admin.stack.child_call import call_in_child
 from admin.stack.ports import free_ports, require_free
 from admin.stack.supervisor import Part
-from telemetry.addresses import address_text
+from sluicemq.telemetry.addresses import address_text
+lazy from sluicemq.identity.database import open_database
+lazy from sluicemq.identity.errors import DatabaseVersionError, IdentityError
+lazy from sluicemq.identity.users import Users
 
 STARTED = "LISTENING"
 """Printed, followed by JSON, when the server accepts connections."""
@@ -44,7 +47,7 @@ class Administration:
             kafka: Bootstrap servers.
             urls: Store URLs by environment variable; None for a store that is not used.
         """
-        command = [sys.executable, "-m", "admin", "admin", "--listen", self._address, "--kafka", kafka]
+        command = [sys.executable, "-m", "sluicemq", "admin", "--listen", self._address, "--kafka", kafka]
         # URLs may contain passwords, so keep them off the command line.
         environment = {"PYTHONUNBUFFERED": "1", "SLUICEMQ_DATABASE": self.database}
         environment |= {name: url for name, url in urls.items() if url is not None}
@@ -69,12 +72,10 @@ def administration_at(host: str, port: int, database: str) -> Administration:
 
 
 def _has_users(url: str) -> bool:
-    from identity.database import open_database
-    from identity.errors import IdentityError
-    from identity.users import Users
-
     try:
         with closing(open_database(url)) as database:
             return Users(database).count() > 0
+    except DatabaseVersionError:  # the stack upgrades it later, and the server then says if it has none
+        return True
     except IdentityError as error:
         raise UsageError(f"{error}.") from error

@@ -5,6 +5,8 @@ named after its Java installation and class path. A JVM starts normally if its a
 
 `python -m admin.stack.class_archives` (part of `make venv`) creates them by running the broker and the router once on
 an empty topic.
+
+An AOT cache (JEP 483) needs the same training runs, takes twice the CPU to build, and starts Kafka no faster.
 """
 
 import os
@@ -16,7 +18,8 @@ from pathlib import Path
 
 from admin.errors import AdminError
 from admin.stack.class_sharing import MAKING_VARIABLE, archive
-from admin.stack.kafka import KafkaBroker, running_kafka
+from admin.stack.jars import broker_jars
+from admin.stack.kafka import running_kafka
 from admin.stack.router import train
 from admin.stack.spark_submit import class_path
 
@@ -24,7 +27,7 @@ from admin.stack.spark_submit import class_path
 def main() -> int:
     """Create the missing archives. A failure is only a warning."""
     wanted = [
-        ("kafka", archive("kafka", KafkaBroker.class_path())),
+        ("kafka", archive("kafka", broker_jars())),
         ("router", archive("router", class_path())),
     ]
     missing = [part for part, path in wanted if not path.exists()]

@@ -2,6 +2,7 @@
 
 DIR/lock           held while a stack runs on DIR; contains the supervisor's process id
 DIR/cluster.json   the Kafka cluster and topic prefix that the stored offsets refer to
+DIR/version        the version to which all data here has been upgraded
 DIR/ballast        space that a start on a full disk frees
 DIR/logs/          one file per component
 DIR/kafka/         the broker's data and settings
@@ -14,7 +15,7 @@ DIR/identity.db    the default identity database: users, credentials and blocked
 DIR/statistics.db  the history of the gateways' counters
 """
 
-import fcntl
+import json
 import logging
 import os
 import stat
@@ -24,7 +25,10 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+lazy import filelock
+
 from admin.errors import AdminError, UsageError
+from sluicemq.contracts.cluster_version import VERSION
 
 log = logging.getLogger(__name__)
 
@@ -57,19 +61,14 @@ class DataFolder:
         return self.path / "ballast"
 
     @property
-    def checkpoint(self) -> Path:
-        """Where earlier versions kept the router's position, which is migrated to Kafka."""
-        return self.path / "router" / "checkpoint"
+    def version(self) -> Path:
+        """The file that `is_current` reads."""
+        return self.path / "version"
 
     @property
-    def snapshots(self) -> Path:
-        """The router's copies of the subscription table."""
-        return self.path / "router" / "snapshots"
-
-    @property
-    def scratch(self) -> Path:
-        """Spark's scratch space, which a new run does not need."""
-        return self.path / "router" / "scratch"
+    def router(self) -> Path:
+        """The first router's folder."""
+        return self.path / "router"
 
     @property
     def sink_scratch(self) -> Path:
@@ -105,6 +104,25 @@ class DataFolder:
     def logs(self) -> Path:
         """The components' log files."""
         return self.path / "logs"
+
+    @property
+    def has_run(self) -> bool:
+        """Whether a stack has got far enough to store anything here."""
+        return self.kafka.exists() or self.router.exists()
+
+    @property
+    def is_current(self) -> bool:
+        """Whether what it holds is known to need no upgrade."""
+        return self.version.exists() and self.version.read_text() == str(VERSION)
+
+    def note_current(self) -> None:
+        """Call it for a new folder, and once all that it holds has been upgraded."""
+        if not self.is_current:
+            self.version.write_text(str(VERSION))
+
+    def bind(self, cluster_id: str | None, prefix: str) -> None:
+        """Write `binding`. The id is None for the embedded broker."""
+        self.binding.write_text(json.dumps({"cluster_id": cluster_id, "topic_prefix": prefix}))
 
 
 @contextmanager
@@ -151,19 +169,15 @@ def _make_private(path: Path) -> None:
 
 
 def _acquire(lock: int, path: Path) -> None:
+    """Lock a descriptor: a `FileLock` would unlock at its end, while the reaper still needs the lock."""
     deadline = time.monotonic() + SECONDS_TO_CLEAR
-    while True:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            owner = os.pread(lock, 32, 0).decode().strip()
-            if _is_alive(owner) or time.monotonic() > deadline:
-                raise AdminError(
-                    f"A stack already runs on {path} (process {owner or 'unknown'}): stop it, or give another folder."
-                ) from None
-            time.sleep(0.05)  # flock has no timeout, so poll.
-        else:
-            return
+    while not filelock.lock_descriptor(lock, blocking=False):
+        owner = os.pread(lock, 32, 0).decode().strip()
+        if _is_alive(owner) or time.monotonic() > deadline:
+            raise AdminError(
+                f"A stack already runs on {path} (process {owner or 'unknown'}): stop it, or give another folder."
+            )
+        time.sleep(0.05)
 
 
 def _is_alive(process: str) -> bool:

@@ -32,19 +32,22 @@ from admin.stack.sink_announcement import announce_sinks
 from admin.stack.spark_cluster import SparkCluster
 from admin.stack.stack_kafka import StackKafka
 from admin.stack.stack_settings import record_settings
+from admin.stack.stack_upgrade import upgrade_stack
 from admin.stack.supervisor import Part, Supervisor
 from admin.stack.valkey import ValkeyServer
 from admin.stack.wheel import build_wheel
 from admin.topic_audit import DEFAULT_PARTITIONS
-from contracts.kafka_topics import KafkaTopics
-from contracts.ordering import OrderingRules
-from contracts.record_format import Sharing
-from contracts.topic_overrides import TopicOverrides
-from kafkaio import KafkaConnection
-from kafkaio.topics import configured_overrides
+from admin.upgrade.context import Stores
+from admin.upgrade.data_folder import add_binding
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.ordering import OrderingRules
+from sluicemq.contracts.sharing import Sharing
+from sluicemq.contracts.topic_overrides import TopicOverrides
 from sluicemq.formats.archive import ArchiveFormat
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from telemetry.disk_reserve import FOLDER_VARIABLE, RESERVE_VARIABLE
+from sluicemq.kafka_io import KafkaConnection
+from sluicemq.kafka_io.topics import configured_overrides
+from sluicemq.telemetry.disk_reserve import FOLDER_VARIABLE, RESERVE_VARIABLE
 
 _READY_MILESTONES = {
     "kafka": kafka.STARTED,
@@ -137,7 +140,7 @@ class StackOptions:
     Each costs CPU, so `devices` does not raise it.
     """
     disk_reserve: int = field(default=0, kw_only=True)
-    """MiB to keep free on the data folder's disk (`telemetry.disk_reserve`)."""
+    """MiB to keep free on the data folder's disk (`sluicemq.telemetry.disk_reserve`)."""
     integrations: Path | None = None
     """An integrations file. The stack is ready once each integration has made its first attempt."""
     always_runs_kafka_integrations: bool = field(default=False, kw_only=True)
@@ -300,6 +303,7 @@ def embedded_stack(
         broker, stack_kafka = _kafka(options, data)
         if options.disk_reserve:
             make_room(data, options.disk_reserve, stack_kafka.overrides, on_event)
+        add_binding(data.path)
         stack_kafka.claim(data)
         own_store = None
         if options.persistence and options.store is None:
@@ -469,7 +473,7 @@ class _Launcher:
         store: str | None,
         cluster: SparkCluster | None,
     ) -> None:
-        """Start the broker, the router and the gateways, and wait until messages are routed."""
+        """Start the broker, upgrade its data, start the router and the gateways, and wait until messages are routed."""
         supervisor = self.supervisor
         options = self.options
         bootstrap = self.kafka.connection.bootstrap
@@ -478,19 +482,25 @@ class _Launcher:
         def report(what: str) -> None:
             self.on_event(f"{what} ({time.monotonic() - began_at:.1f} s)")
 
+        # Both JVMs take seconds to load their classes, so they start together, and the router waits for its topics.
+        # It would not wait for an upgrade, or for the limits of `sharing`.
+        starts_router_early = broker is not None and self.data.is_current and options.sharing is None
         if broker:
             supervisor.start(broker.prepare())
-        # Both JVMs take seconds to load their classes, so they start together; the router waits for its topics.
-        self._start_router("router", cluster)
+        if starts_router_early:
+            self._start_router("router", cluster)
         if broker:
             supervisor.wait_for("kafka", kafka.STARTED, kafka.SECONDS_TO_START)
             _prepare_topics(self.kafka, options, self.partitions, self.on_event)
         report(f"Kafka is up on {bootstrap}")
         if store is not None and options.store is None:
             supervisor.wait_for("valkey", valkey.STARTED, valkey.SECONDS_TO_START)
+        self._upgrade(store)
         record_settings(
             self.kafka, self.data, store, options.gateway_settings, self.on_event, options.sharing
         )
+        if not starts_router_early:
+            self._start_router("router", cluster)
         if (
             "--hooks" in options.router_options
         ):  # until the router announces them, nodes retain what is published
@@ -513,6 +523,18 @@ class _Launcher:
         for part in parts:
             self.supervisor.wait_for(part.name, integrations.STARTED, integrations.SECONDS_TO_START)
             self.on_event(f"Component {part.name} is running; metrics {self.metrics.urls[part.name]}")
+
+    def _upgrade(self, store: str | None) -> None:
+        options = self.options
+        given = Stores(
+            options.topic_prefix,
+            options.store,
+            options.database,
+            options.message_store,
+            options.statistics_store,
+        )
+        valkey_url = store if options.store is None else None
+        upgrade_stack(self.kafka, self.data, given, valkey_url, self.on_event)
 
     def _start_router(self, name: str, cluster: SparkCluster | None) -> None:
         options = self.options

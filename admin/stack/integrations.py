@@ -15,14 +15,14 @@ from admin.stack.ports import LOOPBACK
 from admin.stack.spark_submit import submit_environment
 from admin.stack.stack_kafka import StackKafka
 from admin.stack.supervisor import Part
-from configuration.errors import ConfigurationError
-from configuration.integrations.bridge import BrokerUrl
-from configuration.integrations.file import read_integrations
-from configuration.integrations.values import Secret, Table
-from configuration.sections.listeners import ListenerSection
-from contracts.state_record import IntegrationState, integration_key
-from kafkaio.settings_log import SettingsLog
-from kafkaio.writing import Writer
+from sluicemq.configuration.errors import ConfigurationError
+from sluicemq.configuration.integrations.bridge import BrokerUrl
+from sluicemq.configuration.integrations.file import read_integrations
+from sluicemq.configuration.integrations.values import Secret, Table
+from sluicemq.configuration.sections.listeners import ListenerSection
+from sluicemq.contracts.state_record import IntegrationState, integration_key
+from sluicemq.kafka_io.settings_log import SettingsLog
+from sluicemq.kafka_io.writing import Writer
 
 WORKER, KAFKA_JOB = "integrations", "kafka-integrations"
 """The parts' names."""
@@ -55,7 +55,7 @@ class StackIntegrations:
         return parts + ([self._kafka_job(data, shared)] if len(self.names) > of_worker else [])
 
     def _worker(self, mqtt: Sequence[MqttAddress], shared: list[str]) -> Part:
-        command = [sys.executable, "-m", "admin", "integrate", str(self._file), "--no-kafka-job", *shared]
+        command = [sys.executable, "-m", "sluicemq", "integrate", str(self._file), "--no-kafka-job", *shared]
         if "url" not in self._tables.broker.model_fields_set:
             for address in mqtt:
                 command += ["--broker", str(BrokerUrl(_own_host(address.host), address.port))]
@@ -87,7 +87,7 @@ def kafka_job_part(checkpoint: Path, flags: Sequence[str]) -> Part:
     command = [
         sys.executable,
         "-m",
-        "admin",
+        "sluicemq",
         "submit",
         "integrations",
         "--checkpoint",

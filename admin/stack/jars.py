@@ -1,11 +1,11 @@
 """Downloads the jars of the Kafka broker and Spark's Kafka connector into a per-user cache.
 
 PySpark's bundled Ivy resolves `ivy.xml`, and `ivy-delta.xml` for Delta Lake. `python -m admin.stack.jars [delta]`
-fetches them in advance, as `make venv` does. This module never imports PySpark.
+fetches them in advance, as `make venv` does. `sluicemq.spark.session` finds the connector in the same cache. This
+module never imports PySpark.
 """
 
 import argparse
-import fcntl
 import hashlib
 import importlib.util
 import os
@@ -19,29 +19,24 @@ from functools import cache
 from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 
+lazy import filelock
+
 from admin.errors import AdminError, UsageError, exit_status_of
 from admin.stack.java import find_java
-from sluicemq.kafka.connection import KafkaConnection
-from sluicemq.kafka.security import AwsIamLogin
+from sluicemq.configuration.cache_folder import home
+from sluicemq.kafka_config.connection import KafkaConnection
+from sluicemq.kafka_config.security import AwsIamLogin
 
 DESCRIPTION = Path(__file__).with_name("ivy.xml")
 _DELTA_DESCRIPTION = Path(__file__).with_name("ivy-delta.xml")
 _MSK_DESCRIPTION = Path(__file__).with_name("ivy-msk.xml")
-KAFKA_VERSION, SPARK_VERSION = "4.1.1", "4.2.1"
+KAFKA_VERSION, SPARK_VERSION = "4.2.2", "4.3.0"
 """As in `ivy.xml`."""
-SPARK_SERIES = "4.2"
+SPARK_SERIES = "4.3"
 """The router and the sinks run on any of its patch releases."""
 KAFKA_VERSION_VARIABLE = "SLUICEMQ_KAFKA_VERSION"
 ATTEMPTS = 3
 """Downloads are often interrupted. Ivy keeps completed files, so retries get through a flaky network."""
-
-
-def home() -> Path:
-    """Return the download cache: SLUICEMQ_HOME, or else `sluicemq` in the user's cache folder."""
-    if given := os.environ.get("SLUICEMQ_HOME"):
-        return Path(given)
-    cache = os.environ.get("XDG_CACHE_HOME")
-    return (Path(cache) if cache else Path.home() / ".cache") / "sluicemq"
 
 
 def kafka_version() -> str:
@@ -129,9 +124,8 @@ def _ensure(file: Path, confs: Sequence[str], revisions: Mapping[str, str] | Non
         return directory
     try:
         directory.parent.mkdir(parents=True, exist_ok=True)
-        with (directory.parent / "lock").open("w") as lock:
-            # A concurrent process waits here, then finds the download complete.
-            fcntl.flock(lock, fcntl.LOCK_EX)
+        # A concurrent process waits here, then finds the download complete.
+        with filelock.FileLock(directory.parent / "lock"):
             if not directory.is_dir():
                 _fetch(description, confs, directory)
     except OSError as error:

@@ -16,11 +16,12 @@ from admin.stack.java import LEAN_MEMORY
 from admin.stack.spark_cluster import SparkCluster
 from admin.stack.spark_submit import ROUTER_JIT, submit_command, submit_environment
 from admin.stack.supervisor import Part
-from configuration.sources import FILE_VARIABLE
-from contracts.kafka_topics import KafkaTopics
-from contracts.topic_overrides import TopicOverrides
-from kafkaio import KafkaConnection
-from sluicemq.kafka.connection import CONFIG_VARIABLE
+from admin.topic_ordering import establish_rules
+from sluicemq.configuration.sources import FILE_VARIABLE
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.topic_overrides import TopicOverrides
+from sluicemq.kafka_config.connection import CONFIG_VARIABLE
+from sluicemq.kafka_io import KafkaConnection
 
 STARTED = "ROUTER STARTED"
 """The mark that the job prints when it routes or is ready as a standby."""
@@ -74,13 +75,13 @@ def router_part(
     Raises:
         AdminError: PySpark, the job, or its settings are not installed.
     """
-    scratch, snapshots = (data.path / name / folder.name for folder in (data.scratch, data.snapshots))
+    scratch = data.path / name / "scratch"
     scratch.parent.mkdir(parents=True, exist_ok=True)
     # Spark never cleans up after a killed run.
     shutil.rmtree(scratch, ignore_errors=True)
     command = _submit(scratch, slots_for(partitions), cluster, heap)
-    command += ["--kafka", kafka, "--checkpoint", str(data.checkpoint), "--trigger", "realtime"]
-    command += ["--snapshot-dir", str(snapshots), "--router-id", name, *job_options]
+    command += ["--kafka", kafka, "--trigger", "realtime"]
+    command += ["--snapshot-dir", str(data.path / name / "snapshots"), "--router-id", name, *job_options]
     environment = submit_environment() | (cluster.environment() if cluster else {})
     environment["SPARK_SUBMIT_OPTS"] += f" {shlex.join((*_HEAP, *ROUTER_JIT))}"
     return Part(name, command, milestones=(STARTED,), environment=environment, stop_timeout=20.0)
@@ -100,6 +101,7 @@ def train(place: Path, kafka: str) -> None:
     """
     topics = KafkaTopics()
     with topic_administration(KafkaConnection(kafka), TopicOverrides()) as administration:
+        establish_rules(administration, topics, None, replication_factor=1)
         administration.create([*topics.shared(1, 1), *topics.of_node("gw1")], replication_factor=1)
     command = [*_submit(place / "scratch", 4), "--kafka", kafka]
     command += ["--trigger", "available-now", "--snapshot-dir", str(place / "snapshots")]

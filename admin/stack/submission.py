@@ -21,11 +21,11 @@ from admin.stack.spark_submit import (
     spark_environment,
 )
 from admin.stack.submit_arguments import SubmitArguments, read_properties, split_arguments
-from configuration.startup import configured_text
-from contracts.sizing import DEFAULT_HEAP_MIB
+from sluicemq.contracts.sizing import DEFAULT_HEAP_MIB
 from sluicemq.formats.archive import ArchiveFormat
-from sluicemq.kafka.connection import CONFIG_VARIABLE, KafkaConnection
-from sluicemq.kafka.errors import KafkaConfigError
+from sluicemq.kafka_config.connection import CONFIG_VARIABLE, KafkaConnection
+from sluicemq.kafka_config.errors import KafkaConfigError
+lazy from sluicemq.configuration.startup import configured_text
 
 
 class Job(StrEnum):
@@ -64,7 +64,7 @@ _FILES = {
 }
 _JOBS_IN_IMAGE = "local:///opt/sluicemq/jobs"
 """Where the image built from deploy/images/spark.Dockerfile has the jobs."""
-_TESTED = ("4.2.0", "4.2.1")
+_TESTED = ("4.3.0",)
 _COLLECTOR = re.compile(r"-XX:\+Use(Serial|Parallel|G1|Z|Shenandoah)GC ?")
 
 

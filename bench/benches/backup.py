@@ -13,9 +13,9 @@ from admin.stack.kafka import running_kafka
 from bench.environment import Environment
 from bench.figures import Figure, Result, at_most
 from bench.processes import resident_bytes
-from contracts.publish_record import PublishRecord, encode_headers
-from contracts.session_event import Subscription
-from contracts.wall_clock import epoch_ms
+from sluicemq.contracts.publish_record import PublishRecord, encode_headers
+from sluicemq.contracts.session_event import Subscription
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 
 _EACH = 10
@@ -29,7 +29,6 @@ def measure_backup(environment: Environment) -> Result:
     result = Result(
         "backup", f"{sessions:,} sessions, {sessions * _EACH:,} queued and {sessions:,} retained messages"
     )
-    environment.stop_stack()
     seconds: dict[tuple[str, int], float] = {}
     with running_kafka(environment.folder / "backup-kafka") as (broker, _):
         for size in (sessions // 10, sessions):
@@ -57,7 +56,9 @@ def measure_backup(environment: Environment) -> Result:
 def _run(arguments: list[str]) -> tuple[float, float]:
     """A command's seconds and peak MiB."""
     began_at, peak = time.monotonic(), 0
-    with subprocess.Popen([sys.executable, "-m", "admin", *arguments], stdout=subprocess.DEVNULL) as process:
+    with subprocess.Popen(
+        [sys.executable, "-m", "sluicemq", *arguments], stdout=subprocess.DEVNULL
+    ) as process:
         while process.poll() is None:  # sampled, because the system's own peak includes this process's memory
             time.sleep(_SAMPLE_SECONDS)
             peak = max(peak, resident_bytes(process.pid))

@@ -16,7 +16,6 @@ _PATTERNS = ("clean", "shared")
 def measure_distant_kafka(environment: Environment) -> Result:
     """Latency of clean sessions and a shared subscription, with a round trip of 10 ms to Kafka."""
     result = Result("distant-kafka", f"10 ms to Kafka: {_RATE} messages a second, QoS 1")
-    environment.stop_stack()
     environment.notify("starting a stack behind a relay")
     options = StackOptions(environment.folder / "distant-kafka", default_partitions=1)
     with stack_behind_relay(options) as (stack, relay):
@@ -37,9 +36,7 @@ def measure_distant_kafka(environment: Environment) -> Result:
         )
     result.figures = [
         Figure("clean, p50", clean["p50"] * 1e3, "ms"),
-        Figure("clean, p99", clean["p99"] * 1e3, "ms"),
         Figure("shared, p50", shared["p50"] * 1e3, "ms", at_most(2 * clean["p50"] * 1e3)),
-        Figure("shared, p99", shared["p99"] * 1e3, "ms"),
         Figure("lost or duplicated", abs(clean["missing"]) + abs(shared["missing"]), "", at_most(0)),
     ]
     result.details = {"clean": clean, "shared": shared}

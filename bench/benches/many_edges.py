@@ -7,6 +7,7 @@ import time
 from collections import defaultdict
 from contextlib import AsyncExitStack
 from dataclasses import asdict, dataclass
+from statistics import median
 
 import uvloop
 
@@ -20,11 +21,11 @@ from bench.load.process import ROOT
 from bench.processes import tree_cpu_seconds
 from bench.router_metrics import router_metrics
 from bench.stacks import PARTITIONS
-from bench.statistics import median, percentile
+from bench.statistics import percentile
 from edge.client import Client
 from edge.mqtt.packets import Connect, Publish, Subscription
 from edge.mqtt.protocol import ProtocolVersion
-from kafkaio.offsets import Offsets
+from sluicemq.kafka_io.offsets import Offsets
 
 _SOME, _MANY = 500, 2_000
 _REAL_EDGES = 3
@@ -153,7 +154,6 @@ class _Cluster:
 
 def measure_many_edges(environment: Environment) -> Result:
     """The delay of a bystander's messages and the stack's CPU, beside 500 and 2,000 idle edges."""
-    environment.stop_stack()
     options = StackOptions(
         environment.folder / "many-edges",
         edges=_REAL_EDGES,

@@ -1,16 +1,14 @@
 """The startup time and memory of `sluicemq up`, including the admin server."""
 
 import time
-from pathlib import Path
 
-from admin.stack import sink
+from bench.brokers import MOSQUITTO, OURS, Broker, mosquitto
+from bench.delivery_stack import deliver
 from bench.environment import Environment
-from bench.figures import Bars, Figure, Result, at_most
-from bench.load.ingest import IngestLoad
-from bench.load.process import run
+from bench.figures import Figure, Result, at_most
 from bench.processes import CpuMeter, name_of, proportional_bytes, tree
 from bench.stacks import PARTITIONS
-from bench.up import running_up
+from bench.up import running_up, wait_for_sink
 
 _SETTLE = 20.0
 """Seconds of idleness before memory is read, so that a batch's start is over."""
@@ -19,26 +17,22 @@ _SETTLE = 20.0
 def measure_stack(environment: Environment) -> Result:
     """Startup time with an empty and an existing data folder, and idle memory."""
     result = Result("stack", "The embedded stack, `sluicemq up`, two gateways")
-    environment.stop_stack()
     data, flags = environment.folder / "up", ("--partitions", str(PARTITIONS))
     environment.notify("starting on an empty folder")
     with running_up(data, *flags) as fresh:
-        where = fresh.ready["mqtt"][0]
-        run(IngestLoad(where["host"], where["port"], environment.seconds), environment.seconds + 60)
+        ports = tuple(address["port"] for address in fresh.ready["mqtt"])
+        deliver(Broker(OURS, ports, fresh.pid), seconds=environment.seconds)
     environment.notify("starting on its data")
-    log = data / "logs" / "sink.log"
-    old = log.stat().st_size
+    old = (data / "logs" / "sink.log").stat().st_size
     with running_up(data, *flags) as existing:
-        _wait_for_sink(log, old)
+        wait_for_sink(data, old)
         time.sleep(_SETTLE)
         meter = CpuMeter({name_of(part): part for part in tree(existing.pid)})
         time.sleep(_SETTLE)
         cpu = {name: 100 * used / _SETTLE for name, used in meter.seconds().items()}
         memory = proportional_bytes(tree(existing.pid))
-    peers = {
-        name: sum(proportional_bytes(tree(peer.pid)).values()) / 2**20 if peer else None
-        for name, peer in environment.peers().items()
-    }
+    with mosquitto(environment.folder) as peer:
+        peers = {MOSQUITTO: sum(proportional_bytes([peer.pid]).values()) / 2**20 if peer else None}
     total = sum(memory.values()) / 2**20
     result.figures = [
         Figure("memory, idle (sum of PSS)", total, "MiB", at_most(1_650), peers),
@@ -46,11 +40,6 @@ def measure_stack(environment: Environment) -> Result:
         Figure("READY on an empty folder", fresh.seconds_to_start, "s"),
         Figure("READY on existing data", existing.seconds_to_start, "s", at_most(25.0)),
     ]
-    parts: dict[str, float] = {}
-    for name, size in memory.items():
-        part = name.rpartition(" ")[0]
-        parts[part] = parts.get(part, 0.0) + size / 2**20
-    result.plots = [Bars("Memory of the idle stack by process", "MiB", parts)]
     result.details = {"memory_mib": {name: size / 2**20 for name, size in memory.items()}, "cpu_percent": cpu}
     return result
 
@@ -58,12 +47,3 @@ def measure_stack(environment: Environment) -> Result:
 def _largest(cpu: dict[str, float]) -> str:
     largest = sorted(cpu.items(), key=lambda item: -item[1])[:4]
     return ", ".join(f"{name.rpartition(' ')[0]} {percent:.0f}" for name, percent in largest)
-
-
-def _wait_for_sink(log: Path, old: int) -> None:
-    """Wait for the sink's start mark after byte `old` of its log, since READY does not wait for the sink."""
-    deadline = time.monotonic() + sink.SECONDS_TO_START
-    while sink.STARTED.encode() not in log.read_bytes()[old:]:
-        if time.monotonic() > deadline:
-            raise RuntimeError(f"the sink did not start: see {log}")
-        time.sleep(0.5)

@@ -4,7 +4,7 @@ import asyncio
 import gc
 import time
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import closing, nullcontext
+from contextlib import closing
 from dataclasses import astuple, dataclass, replace
 
 from bench.fleet import backend, bystander, statuses
@@ -20,12 +20,11 @@ from bench.fleet.statuses import wrong_statuses
 from bench.fleet.waiting import until
 from bench.load.process import LoadError
 
-STORMS = ("arrival", "return", "queued", "kill", "restart", "rolling")
+STORMS = ("arrival", "return", "kill", "restart")
 """The phases in which devices connect."""
 FLEET, _WARM_UP_FLEET = "fleet", "warm-up"
 _WARM_UP_SHARE, _WARM_UP_PACE = 15, 100  # a fifteenth of the fleet's size: 10 s for the JIT compilers
 _ARRIVAL_SECONDS = 5.0
-_AWAY_SECONDS = 5.0  # after the last PUBACK, for the wills and the sink
 _SETTLE_SECONDS = 30.0  # the longest wait for a status or a message that is merely late
 _SECONDS_TO_CONNECT = 90.0
 CHUNK_BYTES = 256 << 10
@@ -49,9 +48,7 @@ class Schedule:
     checks_statuses: bool = True
     """That reads the statuses of all devices of the fleet's name."""
     variant: Variant = VARIANTS["plain"]
-    """For the devices' distance and requests."""
-    has_persistent_bystander: bool = False
-    """Beside the one with clean sessions."""
+    """For the devices' requests."""
 
     @property
     def warm_up_devices(self) -> int:
@@ -69,7 +66,7 @@ async def run_phases(broker: FleetBroker, schedule: Schedule, on_line: Callable[
     """Run the phases that a started broker can have, until devices are missing in one.
 
     Args:
-        broker: Only a `StackBroker` has the phases `kill`, `rolling` and `router`.
+        broker: Only a `StackBroker` has the phases `kill` and `router`.
         schedule: What the fleet does.
         on_line: Gets each phase's line as it ends, and then that of the losses.
 
@@ -77,11 +74,7 @@ async def run_phases(broker: FleetBroker, schedule: Schedule, on_line: Callable[
         LoadError: The bystander or the backend could not connect to the idle broker.
     """
     retries, outcome = Retries(schedule.patience), RunOutcome()
-    second = running_bystander(broker.listeners, is_persistent=True)
-    async with (
-        running_bystander(broker.listeners) as pair,
-        second if schedule.has_persistent_bystander else nullcontext() as persistent_pair,
-    ):
+    async with running_bystander(broker.listeners) as pair:
         with closing(Fleet(_WARM_UP_FLEET, schedule.warm_up_devices, broker.listeners, retries)) as others:
             others.arrive_at(_WARM_UP_PACE)
             await until(lambda: not others.missing, schedule.limit)
@@ -94,7 +87,7 @@ async def run_phases(broker: FleetBroker, schedule: Schedule, on_line: Callable[
             try:
                 if not await until(lambda: application.is_subscribed, _SECONDS_TO_CONNECT):
                     raise LoadError("the backend could not subscribe: see the broker's logs")
-                phases = _Phases(broker, schedule, fleet, application, pair, persistent_pair)
+                phases = _Phases(broker, schedule, fleet, application, pair)
                 for name in dict.fromkeys(("arrival", *schedule.phases)):
                     if name in phases.by_name:
                         outcome.phases[name] = phase = await phases.run(name)
@@ -117,32 +110,25 @@ class _Phases:
         fleet: Fleet,
         application: Backend,
         pair: Bystander,
-        persistent_pair: Bystander | None,
     ) -> None:
         self._broker = broker
         self._schedule = schedule
         self._fleet = fleet
         self._backend = application
         self._bystander = pair
-        self._persistent_bystander = persistent_pair
         self.by_name: dict[str, Callable[[], Awaitable[PhaseOutcome]]] = {
             "arrival": self._arrive_beside_visitor,
             "quiet": lambda: self._measure(lambda: asyncio.sleep(schedule.quiet_seconds, ())),
-            "broadcast": lambda: self._measure(lambda: self._broadcast(1)),
             "broadcasts": lambda: self._measure(lambda: self._broadcast(10)),
             "chunks": lambda: self._measure(lambda: self._broadcast(4, CHUNK_BYTES)),
             "image": lambda: self._count_bytes(self._measure(lambda: self._broadcast(1, _IMAGE_BYTES))),
-            "queued-image": lambda: self._count_bytes(
-                self._return_to_queues(lambda: application.broadcast(_IMAGE_BYTES), _SINK_SECONDS)
-            ),
+            "queued-image": lambda: self._count_bytes(self._return_to_image()),
             "commands": lambda: self._measure(self._command_each),
             "return": lambda: self._measure(self._drop_and_return),
-            "queued": lambda: self._return_to_queues(application.command_each, _AWAY_SECONDS),
             "restart": lambda: self._measure_disruption(broker.restart),
         }
         if isinstance(broker, StackBroker):
             self.by_name["kill"] = lambda: self._measure_disruption(broker.kill_node)
-            self.by_name["rolling"] = lambda: self._measure_disruption(broker.restart_nodes)
             self.by_name["router"] = lambda: self._measure(lambda: self._command_after(broker.kill_router))
 
     async def run(self, name: str) -> PhaseOutcome:
@@ -197,11 +183,11 @@ class _Phases:
         await asyncio.sleep(_SINK_SECONDS)
         return replace(outcome, written_mib=(self._broker.written_bytes() - before) / (1 << 20))
 
-    async def _return_to_queues(self, send: Callable[[], bytes], away_seconds: float) -> PhaseOutcome:
+    async def _return_to_image(self) -> PhaseOutcome:
         self._fleet.drop_links()
-        key = send()
+        key = self._backend.broadcast(_IMAGE_BYTES)
         await until(lambda: not self._backend.unacknowledged, self._schedule.limit)
-        await asyncio.sleep(away_seconds)
+        await asyncio.sleep(_SINK_SECONDS)
         return await self._measure(lambda: self._arrive(key))
 
     async def _measure_disruption(self, disrupt: Callable[[], None]) -> PhaseOutcome:
@@ -210,8 +196,7 @@ class _Phases:
         phase = await self._measure(lambda: asyncio.to_thread(disrupt), is_disruption=True)
         if phase.missing:
             return phase
-        seconds = max(0.0, self._fleet.last_in_at - began_at)
-        return replace(phase, seconds=seconds, seconds_for_most=min(seconds, phase.seconds_for_most))
+        return replace(phase, seconds=max(0.0, self._fleet.last_in_at - began_at))
 
     async def _measure(
         self, begin: Callable[[], Awaitable[Sequence[bytes] | None]], is_disruption: bool = False
@@ -219,8 +204,6 @@ class _Phases:
         """Run `begin`, which returns the keys of the messages that every device must get, and wait for the fleet."""
         fleet, size = self._fleet, self._schedule.devices
         await self._bystander.experience()
-        if second := self._persistent_bystander:
-            await second.experience()
         cpu, before = ComponentCpu(self._broker.processes), astuple(fleet.attempts)
         began_at, own_cpu = time.monotonic(), time.process_time()
         beginning = asyncio.ensure_future(begin())
@@ -229,12 +212,9 @@ class _Phases:
                 cpu.read()
         groups = [fleet.present, *(fleet.receivers[key] for key in beginning.result() or ())]
         deadline = began_at + self._schedule.limit
-        await until(lambda: min(map(len, groups)) >= 0.99 * size, deadline - time.monotonic())
-        seconds_for_most = time.monotonic() - began_at
         await until(lambda: min(map(len, groups)) == size, deadline - time.monotonic())
         return PhaseOutcome(
             seconds=time.monotonic() - began_at,
-            seconds_for_most=seconds_for_most,
             missing=size - len(set.intersection(*groups)),
             attempts=Attempts(
                 *(now - then for now, then in zip(astuple(fleet.attempts), before, strict=True))
@@ -242,5 +222,4 @@ class _Phases:
             generator_cpu_ms=(time.process_time() - own_cpu) * 1e3 / size,
             cpu_ms={name: seconds * 1e3 / size for name, seconds in cpu.seconds().items()},
             bystander=await self._bystander.experience(),
-            persistent_bystander=await second.experience() if second else None,
         )

@@ -13,17 +13,16 @@ hold, it would have dropped them all, and read the log again from offset 100: a 
 from collections import OrderedDict
 from collections.abc import Iterable, Sequence
 
-from msgspec.structs import replace
 from pyroaring import BitMap64
 
-from contracts.client_offsets import advance_offsets
-from contracts.link.forwarding import Attach, BacklogSummary, Credit, Delivery
-from contracts.link.pages import PageWriter
-from contracts.persisted_record import Event, EventKind, Message, memory_of
-from contracts.read_ahead import RESERVED_BYTES, ReadAheadBudget, SharedParts
-from contracts.wall_clock import epoch_ms
 from coordinator.forwarding.backlog import Backlog, decode_offsets, encode_offsets
 from coordinator.forwarding.deferred import Deferred, Entry, ListQueue
+from sluicemq.contracts.client_offsets import advance_offsets
+from sluicemq.contracts.link.forwarding import Attach, BacklogSummary, Credit, Delivery
+from sluicemq.contracts.link.pages import PageWriter
+from sluicemq.contracts.persisted_record import Event, EventKind, Message, memory_of
+from sluicemq.contracts.read_ahead import RESERVED_BYTES, ReadAheadBudget, SharedParts
+from sluicemq.contracts.wall_clock import epoch_ms
 
 _OFFSET_BYTES = 10
 _LATE_MS = 1_000  # half of the time for which a CONNACK waits for the forwarder
@@ -58,8 +57,6 @@ class Attachment:
         self.byte_credit = 0
         self._message_credit = 0
         self._max_bytes = min(attach.max_bytes, _MAX_BYTES)
-        self._counts_memory = attach.counts_memory
-        self._reads_lists = attach.payload_cache > 0
         self._id = attach.attachment
         self._budget = budget
         self._shared = SharedParts(budget)
@@ -307,10 +304,8 @@ class Attachment:
             else:
                 continue
             message, at_ms = entry
-            messages.append(
-                entry if self._reads_lists else (replace(message, client_id=self.client_id), at_ms)
-            )
-            self.byte_credit -= message.memory_bytes if self._counts_memory else len(message.value)
+            messages.append(entry)
+            self.byte_credit -= message.memory_bytes
             self._message_credit -= 1
             room -= writer.add(message, at_ms)
         for entry in deferred:

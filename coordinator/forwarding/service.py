@@ -3,7 +3,6 @@
 import asyncio
 from contextlib import ExitStack
 
-from contracts.persisted_log import Repeats
 from coordinator.context import CoordinatorContext
 from coordinator.forwarding.application_topics import ApplicationTopics
 from coordinator.forwarding.backlogs import Backlogs
@@ -14,11 +13,11 @@ from coordinator.forwarding.ranges import OffsetRangeReader
 from coordinator.forwarding.relay import Relay
 from coordinator.forwarding.writer import BestEffortWriter
 from coordinator.subscriptions.groups import ShareGroups
-from kafkaio.offsets import first_ends
-from sluicemq.kafka.errors import KafkaNotReadyError
-from stores import open_store
-from stores.port import Store
-from telemetry.health import Failure
+from sluicemq.contracts.persisted_log import Repeats
+from sluicemq.kafka_io.offsets import first_ends
+from sluicemq.stores import open_store
+from sluicemq.stores.port import Store
+from sluicemq.telemetry.health import Failure
 
 
 class ForwardingService:
@@ -29,7 +28,7 @@ class ForwardingService:
 
         Raises:
             StoreUrlError, StoreUnavailableError: The store's URL is invalid, or it does not answer.
-            KafkaNotReadyError: Kafka does not answer, or the topics' partition counts differ.
+            KafkaNotReadyError: Kafka does not answer.
             OffsetsRewoundError: The store is ahead of the log.
         """
         topics = context.topics
@@ -37,17 +36,12 @@ class ForwardingService:
         self._kafka = context.kafka
         self._topic = topics.persisted
         self._partitions = context.partitions[topics.persisted]
-        if (found := context.partitions[topics.attachments]) != self._partitions:
-            raise KafkaNotReadyError(
-                f"{topics.attachments} has {found} partitions, but {topics.persisted} has {self._partitions}. "
-                f"Delete {topics.attachments}; it holds no durable state and is recreated at startup."
-            )
         self._writer = BestEffortWriter(context.kafka, context.destinations)
         self._used_offsets: set[tuple[int, int]] = set()
         self._store: Store | None = None
         self._forwarder: Forwarder | None = None
         self._role: ForwarderRole | None = None
-        if (url := context.config.persistence_store) is not None:
+        if url := context.config.store:
             self._store = self._open_store(url, topics.prefix)
             self._forwarder = Forwarder(context, self._store, Outlets(topics, services, self._writer), groups)
             self._role = ForwarderRole(context, self._store, self._forwarder)
@@ -72,7 +66,7 @@ class ForwardingService:
         return Backlogs(self._store, OffsetRangeReader(self._kafka, self._topic), self._partitions)
 
     def failure(self) -> Failure | None:
-        """Why forwarding is stalled, if it is; a `telemetry.health.Check`."""
+        """Why forwarding is stalled, if it is; a `sluicemq.telemetry.health.Check`."""
         return self._role.worker.failure() if self._role else None
 
     def start(self) -> None:

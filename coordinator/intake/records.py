@@ -1,33 +1,41 @@
 """Validates the records of uplinks and of the inbox. Nothing that an edge says about another node is accepted."""
 
 from dataclasses import replace
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
-from contracts import (
+import msgspec
+
+from coordinator.intake.publishes import checked_will, read_publish
+from sluicemq.contracts import (
     historical_record,
     persisted_record,
     session_event,
     state_record,
     subscription_record,
 )
-from contracts.hooked_record import HookedRecord
-from contracts.link import messages
-from contracts.link.envelope import PUBLISH, Envelope, SpoolPosition, read_envelope
-from contracts.link.leases import Fence, Join, Leave
-from contracts.link.messages import Request
-from contracts.link.port import InboundMessage, Log
-from contracts.link.spooled import SPOOLED, unpack
-from contracts.routed_record import decode_route
-from contracts.session_event import CommandGiven, ConnectionEnded, ConnectRequested, QueuedLate, WillBegun
-from contracts.shared_record import RecordHeaders
-from contracts.wall_clock import epoch_ms
-from coordinator.intake.publishes import checked_will, read_publish
-from kafkaio import Message
-from kafkaio.batches import offset_of
-from kafkaio.records import record_headers
+from sluicemq.contracts.hooked_record import HookedRecord
+from sluicemq.contracts.link import messages
+from sluicemq.contracts.link.envelope import PUBLISH, Envelope, SpoolPosition, read_envelope
+from sluicemq.contracts.link.leases import Fence, Join, Leave
+from sluicemq.contracts.link.messages import Request
+from sluicemq.contracts.link.port import InboundMessage, Log
+from sluicemq.contracts.link.spooled import SPOOLED, unpack
+from sluicemq.contracts.routed_record import decode_route
+from sluicemq.contracts.session_event import (
+    CommandGiven,
+    ConnectionEnded,
+    ConnectRequested,
+    ExchangesChanged,
+    QueuedLate,
+)
+from sluicemq.contracts.shared_record import RecordHeaders
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.errors import ContractError, RecordError
 from sluicemq.formats.headers import Headers
 from sluicemq.formats.topics import validate_filter
+from sluicemq.kafka_io import Message
+from sluicemq.kafka_io.batches import offset_of
+from sluicemq.kafka_io.records import record_headers
 
 NO_ENVELOPE = Envelope("", "")
 _SUBSCRIPTION_BYTES = 1_000_000  # that topic has Kafka's default limit; `Transaction` checks the others
@@ -117,17 +125,37 @@ def checked_headers(record: Message) -> RecordHeaders:
 
 def _session_record(record: LogRecord, node: str) -> LogRecord:
     """Session expiry and will delays count from an event's time, so that comes from the coordinator's clock."""
-    event = session_event.decode_event(record.value, record.headers)
-    if isinstance(event, CommandGiven | QueuedLate | WillBegun) or getattr(event, "node", node) != node:
+    try:
+        event = session_event.decode_event(record.value, record.headers)
+    except RecordError:
+        if (released := _single_release(record.value)) is None:
+            raise
+        return record._replace(value=session_event.encode(released))
+    if isinstance(event, CommandGiven | QueuedLate) or getattr(event, "node", node) != node:
         raise RecordError("an edge may only report on its own connections")
     if isinstance(event, ConnectionEnded):
-        event = replace(event, at_ms=epoch_ms(), will_delay=0)
+        event = replace(event, at_ms=epoch_ms())
         return record._replace(value=session_event.encode(event), ended_connection=event.connection)
     if isinstance(event, ConnectRequested):
         will = None if event.will is None else checked_will(event.will, node)
         event = replace(event, at_ms=epoch_ms(), will=will)
         return record._replace(value=session_event.encode(event), headers=session_event.headers_of(event))
     return record
+
+
+class _SingleRelease(msgspec.Struct):
+    type: Literal["q2_released"]
+    connection: str
+    packet_id: int
+
+
+def _single_release(value: bytes | None) -> ExchangesChanged | None:
+    """An edge up to 0.6.0 wrote this event. No upgrade can convert its uplink, because it may still be writing."""
+    try:
+        release = msgspec.json.decode(value or b"", type=_SingleRelease)
+    except ValueError, RecursionError:
+        return None
+    return ExchangesChanged(release.connection, released=(release.packet_id,))
 
 
 def _checked(record: LogRecord, node: str) -> LogRecord:

@@ -1,22 +1,16 @@
 """Publishes messages in Kafka transactions: retained, persistent QoS 2, wills, due delayed, and those of the intake.
 
 A message's retained record and the events of its QoS 2 exchange are part of the same transaction (I5, I9).
-While there are transformations, the router hands back the value to retain instead (ADR 64).
+While there are transformations, the router hands back the value to retain instead (hooked_retention.py).
 """
 
-from collections.abc import Callable, Hashable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from functools import partial
 
-from contracts import delayed_record, retained_record, session_event
-from contracts.hooked_record import PASSED_PREFIX, HookedRecord, Notice, is_transformable, moved_away
-from contracts.link.port import InboundMessage, Result
-from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED, RETAINED_QUOTA_EXCEEDED
-from contracts.record_sizes import ENVELOPE_BYTES, packet_limit, record_bytes
-from contracts.retained_record import RetainedRecord
-from contracts.session_event import ExchangeBegun, ExchangeConfirmed, ExchangesChanged, SessionEvent
 from coordinator.context import CoordinatorContext
 from coordinator.publishing.delayed_publisher import DelayedPublisher, SpooledMessage
 from coordinator.publishing.delayed_quota import delayed_bytes
+from coordinator.publishing.hooked_retention import HookedRetention
 from coordinator.publishing.records import (
     HookedMessage,
     Prepared,
@@ -27,15 +21,22 @@ from coordinator.publishing.records import (
 from coordinator.retained.quota import RetainedQuota
 from coordinator.subscriptions.pending_routes import RoutesTooLargeError
 from coordinator.subscriptions.route_headers import Header, RouteHeaders, RouteWaits
-from kafkaio import KafkaError, Message
-from kafkaio.producing import OnDelivery
-from kafkaio.record_limits import record_limit
-from kafkaio.records import position_of
-from kafkaio.transactions import Transaction
+from sluicemq.contracts import retained_record, session_event
+from sluicemq.contracts.hooked_record import PASSED_PREFIX, Notice
+from sluicemq.contracts.link.port import InboundMessage, Result
+from sluicemq.contracts.link.publishing import DELAYED_QUOTA_EXCEEDED, RETAINED_QUOTA_EXCEEDED
+from sluicemq.contracts.record_sizes import ENVELOPE_BYTES, packet_limit, record_bytes
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.session_event import ExchangesChanged
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 from sluicemq.formats.topics import DELAYED_PREFIX
-from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_io import KafkaError, Message
+from sluicemq.kafka_io.producing import OnDelivery
+from sluicemq.kafka_io.record_limits import record_limit
+from sluicemq.kafka_io.records import position_of
+from sluicemq.kafka_io.transactions import Transaction
 
 Delivered = Callable[[int, KafkaError | None, Message], None]
 """Gets a delivery report, after the index of the message that the record belongs to."""
@@ -54,7 +55,7 @@ class BatchPublisher:
         delaying: DelayedPublisher,
         retained: RetainedQuota,
     ) -> None:
-        self._context = context
+        self.hooks = HookedRetention(context, retained)
         self._kafka = context.kafka
         self._topics = context.topics
         self._partitioner = context.partitioner
@@ -62,7 +63,6 @@ class BatchPublisher:
         self._waits = RouteWaits()
         self._delaying = delaying
         self._retained = retained
-        self._format = context.format
         self._records = PublishRecords(context.topics, context.partitioner)
         self._max_bytes = MAX_PACKET_BYTES + ENVELOPE_BYTES + _ADDED_BYTES
 
@@ -112,7 +112,7 @@ class BatchPublisher:
                     delayed, delayed_size = wanted
             elif isinstance(routes, RoutesTooLargeError):
                 outcomes.append(self._after_waiting(message, key_of(index), routes) if key_of else None)
-            elif message.retain and not self._admit(message):
+            elif message.retain and not self.hooks.admit(message):
                 outcomes.append(RETAINED_QUOTA_EXCEEDED)
             else:
                 read = self._routes.subscriptions_read if message.retain else None
@@ -121,28 +121,8 @@ class BatchPublisher:
                 )
         return outcomes
 
-    def prepare_retained(self, hooked: HookedRecord) -> list[RetainedRecord]:
-        """The records that store what the transformations have made of a value; none if the quota has no room."""
-        result = hooked.result
-        if hooked.reviewed_topic is not None:
-            view = self._retained.view
-            reviewed = view.get(hooked.reviewed_topic)
-            if reviewed is None or (reviewed.partition, reviewed.offset) != (result.partition, result.offset):
-                return []  # it has been replaced or deleted meanwhile
-            if hooked.reviewed_topic == result.topic:
-                return [result]  # it has its room, which a full quota must not take away
-            deletion = moved_away(result, hooked.reviewed_topic)
-            if (present := view.get(result.topic)) is not None and not view.withholds(present):
-                return [deletion]
-            return [deletion, result]
-        if self._is_overtaken(result):
-            return []
-        message = HookedMessage(hooked)
-        self._admit(message)
-        return [result] if message.retain else []
-
     def write_retained(self, transaction: Transaction, records: Sequence[RetainedRecord | Notice]) -> None:
-        """Add notices, and the result of `prepare_retained`, to an open transaction."""
+        """Add notices, and the result of `hooks.records_of`, to an open transaction."""
         for record in records:
             if isinstance(record, Notice):
                 self._notify(transaction, record, None)
@@ -168,7 +148,9 @@ class BatchPublisher:
             if delivered:
                 delivered(index, error, record)
 
-        left_to_hooks = {index for index, publish in enumerate(prepared) if self._is_left_to_hooks(publish)}
+        left_to_hooks = {
+            index for index, publish in enumerate(prepared) if self.hooks.is_left_to_hooks(publish)
+        }
         for index, publish in enumerate(prepared):
             report = partial(delivered, index) if delivered else None
             if publish.subscriptions_read:
@@ -208,34 +190,13 @@ class BatchPublisher:
         key, headers = notice.encode()
         transaction.produce(self._topics.retained, None, key, headers, on_delivery=report)
 
-    def _is_overtaken(self, result: RetainedRecord) -> bool:
-        """Whether it is from before partitions were added, and its topic has a value from afterwards."""
-        present = self._partitioner.partition(result.topic.encode())
-        stored = self._retained.view.winner(result.topic) if result.partition != present else None
-        return stored is not None and stored.partition == present
-
-    def _admit(self, message: InboundMessage) -> bool:
-        stamp = message.stamp if isinstance(message, HookedMessage) else None
-        return self._retained.admit(message, original_bytes=stamp.size if stamp else 0)
-
-    def _may_have_transformations(self) -> bool:
-        if self._retained.allowance.is_loading:  # the announcement is in the log that is being loaded
-            return self._topics.hooked in self._context.topic_cache.names
-        return bool(self._retained.view.transformations)
-
-    def _is_left_to_hooks(self, publish: Prepared) -> bool:
-        """Whether it is to be retained, but must pass transformations first."""
-        if not publish.subscriptions_read or not self._may_have_transformations():
-            return False
-        return is_transformable(publish.message.topic) and not isinstance(publish.message, HookedMessage)
-
     def _after_waiting(
         self, message: InboundMessage, key: Hashable, error: RoutesTooLargeError
     ) -> Prepared | Result | None:
         waiting_since = self._waits.ended(key, error, is_retained=message.retain)
         if waiting_since is None:
             return None
-        if message.retain and not self._admit(message):
+        if message.retain and not self.hooks.admit(message):
             return RETAINED_QUOTA_EXCEEDED
         return without_routes(message, waiting_since)
 
@@ -280,22 +241,13 @@ class BatchPublisher:
             if message.exchange:
                 by_connection.setdefault((message.client_id, message.connection_id), []).append(index)
         for (client_id, connection_id), indexes in by_connection.items():
-            key = client_id.encode()
+            confirmed = ExchangesChanged(
+                connection_id, tuple(prepared[index].message.exchange for index in indexes)
+            )
             report = partial(delivered, indexes[0]) if delivered else None
-            for event in self._exchange_events(connection_id, [prepared[index] for index in indexes]):
-                transaction.produce(
-                    self._topics.session_requests, session_event.encode(event), key, on_delivery=report
-                )
-
-    def _exchange_events(self, connection_id: str, prepared: Sequence[Prepared]) -> Iterator[SessionEvent]:
-        """The events commit with their messages, so nobody searches for those and a floor can be 0."""
-        if self._format.sharing() is not None:
-            yield ExchangesChanged(connection_id, tuple(publish.message.exchange for publish in prepared))
-            return
-        for publish in prepared:
-            if publish.slot is None:
-                source = self._partitioner.partition(publish.message.topic.encode())
-            else:
-                source = delayed_record.SOURCES + publish.slot.partition
-            yield ExchangeBegun(connection_id, publish.message.exchange, source, 0)
-            yield ExchangeConfirmed(connection_id, publish.message.exchange)
+            transaction.produce(
+                self._topics.session_requests,
+                session_event.encode(confirmed),
+                client_id.encode(),
+                on_delivery=report,
+            )

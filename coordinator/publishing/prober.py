@@ -6,17 +6,17 @@ import sys
 from collections.abc import Callable
 from functools import partial
 
-from contracts import probe_record
-from contracts.probe_record import ProbeAnswer
 from coordinator.publishing.route_pruner import RoutePruner
 from coordinator.publishing.router_view import RouterView
 from coordinator.subscriptions.pending_routes import PendingRoutes
-from kafkaio import KafkaError, Message
-from kafkaio.appender import Appender
-from kafkaio.records import position_of
-from sluicemq.kafka.errors import KafkaIOError, OffsetsRewoundError
-from sluicemq.kafka.timeouts import RoundTrip
-from telemetry.log_throttle import LogThrottle
+from sluicemq.contracts import probe_record
+from sluicemq.contracts.probe_record import ProbeAnswer
+from sluicemq.kafka_config.errors import KafkaIOError, OffsetsRewoundError
+from sluicemq.kafka_config.timeouts import RoundTrip
+from sluicemq.kafka_io import KafkaError, Message
+from sluicemq.kafka_io.appender import Appender
+from sluicemq.kafka_io.records import position_of
+from sluicemq.telemetry.log_throttle import LogThrottle
 
 log = logging.getLogger(__name__)
 
@@ -91,11 +91,6 @@ class Prober:
             self._on_first_answer()
 
     @property
-    def outstanding(self) -> int:
-        """Probes that are not answered in full."""
-        return self._view.outstanding
-
-    @property
     def has_answer(self) -> bool:
         """Whether a probe has ever been answered in full."""
         return self._view.completed > 0
@@ -105,11 +100,6 @@ class Prober:
         """The age of the oldest unanswered probe in seconds, or None. Any thread may read it."""
         since = self._view.waiting_since
         return None if since is None else self._loop.time() - since
-
-    @property
-    def backlog(self) -> int:
-        """Records before the newest probes that are not known to be routed."""
-        return self._view.backlog or 0
 
     def _prune_if_silent(self) -> None:
         """Release the messages whose routes do not fit, without the router's answer.

@@ -1,19 +1,8 @@
-"""The coordinator's part of retained messages: the view of `tbmq.msg.retained`, its writer, and reads for edges."""
+"""The coordinator's part of retained messages: the view of `tbmq.msg.retained`, its repairs, and reads for edges."""
 
 import asyncio
-import logging
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 
-from contracts import publish_record, retained_record
-from contracts.link.retained import (
-    CancelRetainedRead,
-    NextRetainedPage,
-    PrepareRetainedRead,
-    ReadRetained,
-    Snapshot,
-)
-from contracts.retained_record import RetainedRecord
-from contracts.retained_view import RetainedView
 from coordinator.context import CoordinatorContext
 from coordinator.retained.awaited import AwaitedValues
 from coordinator.retained.compaction import compact_retained
@@ -25,22 +14,23 @@ from coordinator.retained.recent_subscriptions import RecentSubscriptions
 from coordinator.retained.repairs import Repairs
 from coordinator.retained.reviews import Reviews
 from coordinator.retained.updates import ViewUpdates
-from coordinator.retained.writing import RetainedWriter
 from coordinator.services import Peer
-from kafkaio import KafkaError, Message
-from kafkaio.barrier import LogBarrier
-from kafkaio.records import position_of, record_headers
-from kafkaio.tail import LogTail
-from sluicemq.formats.errors import RecordError
-
-log = logging.getLogger(__name__)
+from sluicemq.contracts.link.retained import (
+    CancelRetainedRead,
+    NextRetainedPage,
+    PrepareRetainedRead,
+    ReadRetained,
+    Snapshot,
+)
+from sluicemq.contracts.retained_view import RetainedView
+from sluicemq.kafka_io.barrier import LogBarrier
+from sluicemq.kafka_io.tail import LogTail
 
 
 class RetainedService:
     """Accepts reads from its construction on; they wait at the barrier until `start` has loaded the log."""
 
-    def __init__(self, context: CoordinatorContext, subscriptions_read: Callable[[], dict[int, int]]) -> None:
-        """`subscriptions_read` returns this coordinator's positions in the subscription log."""
+    def __init__(self, context: CoordinatorContext) -> None:
         topic = context.topics.retained
         counters = context.counters
         services = context.services
@@ -51,12 +41,16 @@ class RetainedService:
             self.view, config.retained_max, config.retained_max_bytes, counters, tenants=context.tenants
         )
         self.quota.allowance.is_loading = True
-        self._subscriptions_read = subscriptions_read
-        self._writer = RetainedWriter(topic, context.publish_appender)
-        self._publishes = context.topics.publishes
         recent = RecentSubscriptions()
-        repairs = Repairs(self._writer, counters, lambda node: node == context.node or node in services.peers)
-        self.reviews = Reviews(self.view, self._publishes, context.partitioner, context.publish_appender)
+        repairs = Repairs(
+            topic,
+            context.publish_appender,
+            counters,
+            lambda node: node == context.node or node in services.peers,
+        )
+        self.reviews = Reviews(
+            self.view, context.topics.publishes, context.partitioner, context.publish_appender
+        )
         awaited = AwaitedValues(self.view)
         self._updates = ViewUpdates(self.view, self.quota, repairs, recent, counters, self.reviews, awaited)
         starts = dict.fromkeys(range(partitions), 0)
@@ -98,31 +92,6 @@ class RetainedService:
         await asyncio.gather(asyncio.to_thread(self._tail.stop), self._sources.ordered.stop())
         for peer in list(self._reads):
             self._close(peer)
-
-    def read_header(self) -> tuple[str, bytes]:
-        """The `subscriptions-read` header for a publish that is appended now."""
-        return retained_record.subscriptions_header(self._subscriptions_read())
-
-    async def keep_found(self, published: Collection[Message]) -> None:
-        """Complete the retained publishes among these, whose legacy gateway failed between its two appends."""
-        for message in published:
-            if message.topic() != self._publishes:
-                continue  # a delayed message is retained when it is due
-            try:
-                record = publish_record.decode(message.key(), message.value(), record_headers(message))
-            except RecordError:  # written by another producer
-                continue
-            if record.retain:
-                await self._retain(RetainedRecord(record, *position_of(message)))
-
-    async def _retain(self, record: RetainedRecord) -> None:
-        winner = self.view.winner(record.topic)
-        if winner is not None and winner.partition == record.partition and winner.offset >= record.offset:
-            return
-        done: asyncio.Future[KafkaError | None] = asyncio.get_running_loop().create_future()
-        self._writer.append_again(record, done.set_result)
-        if (error := await asyncio.shield(done)) is not None:
-            log.warning("Cannot retain the message of %r: %s", record.topic[:80], error)
 
     def _snapshot(self) -> Snapshot:
         return tuple(self._tail.positions.values())

@@ -3,7 +3,7 @@
 A will is stored with its CONNECT. If the connection's end triggers it, or its node is lost, one transaction publishes
 and deletes it after its delay. Any other end deletes it.
 
-In format 3, the session's own record *carries* an ordinary will for as long as the connection lasts. Each connect and
+The session's own record *carries* an ordinary will for as long as the connection lasts. Each connect and
 each end rewrites that record anyway, so the will needs a record of its own only if it has to wait for its delay.
 """
 
@@ -11,10 +11,10 @@ import heapq
 from collections.abc import Iterator
 from dataclasses import replace
 
-from contracts.deadlines import push_deadline
-from contracts.session_record import StoredWill, will_key
-from contracts.will_record import Will
 from coordinator.sessions.effects import PublishWill, Store
+from sluicemq.contracts.deadlines import push_deadline
+from sluicemq.contracts.session_record import StoredWill, will_key
+from sluicemq.contracts.will_record import Will
 from sluicemq.formats.headers import USER_PROPERTY, USER_PROPERTY_BYTES
 
 _FREE_BYTES = 1 << 10  # an ordinary will is bounded by the quota of sessions, and is never rejected

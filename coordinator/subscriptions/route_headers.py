@@ -4,8 +4,6 @@ import asyncio
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from concurrent.futures import Future
 
-from contracts import retained_record
-from contracts.record_sizes import room_for_routes
 from coordinator.subscriptions.pending_routes import (
     SMALL_HEADER_BYTES,
     PendingRoutes,
@@ -13,7 +11,9 @@ from coordinator.subscriptions.pending_routes import (
     RoutesTooLargeError,
 )
 from coordinator.subscriptions.view import SubscriptionView
-from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.contracts import retained_record
+from sluicemq.contracts.record_sizes import room_for_routes
+from sluicemq.kafka_config.errors import KafkaNotReadyError
 
 _STEP = 10.0  # seconds for the event loop to answer
 _BATCH_BYTES = 32 << 20  # of headers in one transaction; further large ones wait for the next
@@ -42,12 +42,12 @@ class RouteHeaders:
     """Asks the event loop, which owns the pending routes."""
 
     def __init__(
-        self, view: SubscriptionView, pending: PendingRoutes, read_header: Callable[[], Header] | None = None
+        self, view: SubscriptionView, pending: PendingRoutes, read_header: Callable[[], Header]
     ) -> None:
         """`read_header` returns the tail's positions, as a header of retained records."""
         self._view = view
         self._pending = pending
-        self._read_header = read_header or (lambda: retained_record.subscriptions_header({}))
+        self._read_header = read_header
         self.subscriptions_read = retained_record.subscriptions_header({})
         """The tail's positions at the last call of `of`."""
         self.version: Sequence[Header] = ()

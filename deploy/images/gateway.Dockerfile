@@ -1,24 +1,17 @@
 # The image of a gateway, without Spark and Java. From the root of the clone:
 #   docker build -f deploy/images/gateway.Dockerfile -t sluicemq-gateway:0.6.0 .
 # To pin the base image: --build-arg PYTHON=python@sha256:…
-ARG PYTHON=python:3.14.8-slim-trixie
+ARG PYTHON=python:3.15.3-slim-trixie
 
 FROM ${PYTHON} AS build
 WORKDIR /source
 COPY pyproject.toml setup.cfg README.md spark-defaults.conf ./
-COPY configuration/ configuration/
-COPY contracts/ contracts/
 COPY coordinator/ coordinator/
 COPY edge/ edge/
-COPY identity/ identity/
 COPY routing/ routing/
 COPY sinks/ sinks/
 COPY sluicemq/ sluicemq/
-COPY stores/ stores/
-COPY kafkaio/ kafkaio/
-COPY telemetry/ telemetry/
 COPY admin/ admin/
-COPY bench/ bench/
 COPY deploy/install.sh deploy/constraints.txt ./
 RUN pip wheel --no-cache-dir --no-deps --wheel-dir /dist . \
     && sh install.sh /opt/sluicemq /dist/*.whl postgresql

@@ -1,8 +1,8 @@
 # The image of the router and of the sinks: drivers, and on Kubernetes their executors. From the root of the clone:
 #   docker build -f deploy/images/spark.Dockerfile -t sluicemq-spark:0.6.0 .
 # --build-arg DELTA=delta adds the Delta Lake jars.
-ARG PYTHON=python:3.14.8-slim-trixie
-ARG SPARK=apache/spark:4.2.1
+ARG PYTHON=python:3.15.3-slim-trixie
+ARG SPARK=apache/spark:4.3.0
 
 FROM ${SPARK} AS spark
 
@@ -17,19 +17,12 @@ FROM java AS build
 ARG DELTA
 WORKDIR /source
 COPY pyproject.toml setup.cfg README.md spark-defaults.conf ./
-COPY configuration/ configuration/
-COPY contracts/ contracts/
 COPY coordinator/ coordinator/
 COPY edge/ edge/
-COPY identity/ identity/
 COPY routing/ routing/
 COPY sinks/ sinks/
 COPY sluicemq/ sluicemq/
-COPY stores/ stores/
-COPY kafkaio/ kafkaio/
-COPY telemetry/ telemetry/
 COPY admin/ admin/
-COPY bench/ bench/
 COPY deploy/install.sh deploy/constraints.txt ./
 RUN pip wheel --no-cache-dir --no-deps --wheel-dir /dist . \
     && sh install.sh /opt/sluicemq /dist/*.whl spark,postgresql ${DELTA:+"${DELTA}"}

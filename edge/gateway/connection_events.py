@@ -1,9 +1,6 @@
 """Passes each event of a connection to the component that handles it."""
 
-from __future__ import annotations
-
 from functools import partial
-from typing import TYPE_CHECKING
 
 from edge.gateway.admission.admission import ConnectAdmission
 from edge.gateway.connections.connection import Connection
@@ -29,11 +26,9 @@ from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
 from sluicemq.formats.headers import USER_PROPERTY_BYTES
-from telemetry.stall_watchdog import StallWatchdog
-
-if TYPE_CHECKING:
-    from edge.gateway.access.access import Access
-    from edge.gateway.access.retried_access import RetriedAccess
+from sluicemq.telemetry.stall_watchdog import StallWatchdog
+lazy from edge.gateway.access.access import Access
+lazy from edge.gateway.access.retried_access import RetriedAccess
 
 _CONNECTION_BYTES = 4_096  # approximate memory of a connection without its backlog and will
 
@@ -75,10 +70,6 @@ class ConnectionEvents:
     def about_to_read(self) -> None:
         """After a freeze, drop the clients before reading their stale packets."""
         self._watchdog.check()
-
-    def opened(self) -> None:
-        """Count it."""
-        self._counters.connections += 1
 
     def connect_received(self, connection: Connection, event: ConnectReceived) -> None:
         """Wait for a place."""
@@ -134,10 +125,6 @@ class ConnectionEvents:
         """Continue an enhanced authentication."""
         if self._access is not None:
             self._access.auth_received(connection, event)
-
-    def publish_dropped(self) -> None:
-        """Count it."""
-        self._counters.dropped_publishes += 1
 
     def may_drain(self, connection: Connection) -> bool:
         """Charge a closed connection to a shared budget, because socket limits no longer bound it."""

@@ -1,13 +1,9 @@
 """The edge role, assembled in dependency order. It is the same with either link."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import AsyncExitStack
 from functools import partial
-from typing import TYPE_CHECKING
 
-from contracts.link.leases import LeaseExpired
 from edge.gateway.admission.admission import ConnectAdmission
 from edge.gateway.connection_events import ConnectionEvents
 from edge.gateway.connections.connection import Connection, Outbox
@@ -30,15 +26,14 @@ from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
 from edge.gateway.tracing.tracing import Tracing
 from edge.mqtt.events import ConnectReceived
-from sluicemq.kafka.timeouts import round_trip
-from telemetry.announcements import announce
-from telemetry.disk_reserve import DiskReserve
-from telemetry.node.indicators import Indicators, admission_indicators, quota_indicators
-from telemetry.stall_watchdog import StallWatchdog, freeze_limit
-
-if TYPE_CHECKING:
-    from edge.gateway.access.access import Access
-    from edge.gateway.access.retried_access import RetriedAccess
+from sluicemq.contracts.link.leases import LeaseExpired
+from sluicemq.kafka_config.timeouts import round_trip
+from sluicemq.telemetry.announcements import announce
+from sluicemq.telemetry.disk_reserve import DiskReserve
+from sluicemq.telemetry.node.indicators import Indicators, admission_indicators, quota_indicators
+from sluicemq.telemetry.stall_watchdog import StallWatchdog, freeze_limit
+lazy from edge.gateway.access.access import Access, open_access
+lazy from edge.gateway.access.retried_access import RetriedAccess
 
 
 class Edge:
@@ -74,7 +69,7 @@ class Edge:
         )
 
         reserve = DiskReserve(config.disk_folder, config.disk_reserve_mib) if config.disk_folder else None
-        publishing = PublishPipeline(context, offsets, tracing, events, watchdog, reserve)
+        publishing = PublishPipeline(context, offsets.published, tracing, events, watchdog, reserve)
         retained = RetainedDelivery(link, local, counters, publishing.probes.request, offsets.published)
         self.subscribing = NodeSubscriptions(context, local, offsets, registry, events, watchdog, retained)
         self.delivery = DeliveryPipeline(
@@ -185,9 +180,6 @@ class Edge:
         config = self.context.config
         if not config.checks_clients:
             return None
-        from edge.gateway.access.access import open_access
-        from edge.gateway.access.retried_access import RetriedAccess
-
         tenant_rates = TenantRates(self.context.link)
 
         def accept(connection: Connection, event: ConnectReceived) -> None:

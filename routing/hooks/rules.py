@@ -12,8 +12,6 @@ from pyspark.errors import PySparkException
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts.route_table import KAFKA
-from contracts.routed_record import RULE_STRIDE, RULES
 from routing.errors import HooksError
 from routing.hooks.analysis import analyzed, column, describe_error, kind, members, parse
 from routing.hooks.attempts import attempt
@@ -21,9 +19,12 @@ from routing.hooks.configuration import Rule
 from routing.hooks.guarding import reject_functions
 from routing.hooks.messages import ORIGINAL, SOURCE, WRITABLE, is_topic, with_properties
 from routing.hooks.reports import KAFKA_ONLY, as_report
-from routing.transforms.publishes import has_room
+from sluicemq.contracts.route_table import KAFKA
+from sluicemq.contracts.routed_record import RULE_STRIDE, RULES
 from sluicemq.formats.message_table import ROUTES_DDL
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
+from sluicemq.router_steps.columns.row_by_row import row_by_row
+from sluicemq.router_steps.publishes import has_room
 
 _FORM = "write SELECT … AS topic, … AS payload FROM messages WHERE …"
 _PUBLISH = ("topic", "value", "headers", "partition", "offset", "hits", ORIGINAL)
@@ -98,9 +99,8 @@ def _repeat_for_rules(messages: DataFrame, conditions: dict[str, Column]) -> Dat
     entries = [entry(_NO_RULE, F.lit(None))]
     for at, tested in enumerate(map(F.col, conditions)):
         entries.append(F.when(tested["value"] | tested["error"].isNotNull(), entry(at, tested["error"])))
-    listed = messages.withColumns(conditions).withColumn(_RULE, F.array(*entries))
-    # With a lambda, so that only one rule's output is in memory at a time (routing.pipeline).
-    return listed.withColumn(_RULE, F.explode(F.filter(_RULE, lambda made: made.isNotNull())))
+    listed = messages.withColumns(conditions).withColumn(_RULE, F.array_compact(F.array(*entries)))
+    return listed.withColumn(_RULE, F.explode(row_by_row(_RULE)))
 
 
 def _kafka_route(rule: Rule | None) -> Column:

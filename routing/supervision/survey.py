@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pyarrow as pa  # type: ignore[import-untyped]
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.record_format import Sharing
-from kafkaio import Kafka
-from routing.routes.kafka import RouteLog
-from routing.routes.partition import RoutePartition
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.sharing import Sharing
 from sluicemq.formats.topics import Shape
+from sluicemq.kafka_io import Kafka
+from sluicemq.routes.kafka import RouteLog
+from sluicemq.routes.partition import RoutePartition
 
 
 @dataclass(frozen=True)
@@ -56,8 +56,8 @@ def read_table(
     topics: KafkaTopics,
     snapshot_dir: Path,
     shapes: Collection[Shape],
-    skipped: Collection[str] = (),
-    sharing: Sharing | None = None,
+    skipped: Collection[str],
+    sharing: Sharing,
 ) -> pa.Table:
     """The rows that `mqtt_routes` would give now to a query with these options. Raises as `survey_table` does."""
     texts = [shape.text for shape in shapes]

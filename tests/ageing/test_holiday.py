@@ -15,18 +15,17 @@ from admin.stack.embedded import StackOptions, embedded_stack
 from admin.stack.kafka import running_kafka
 from admin.stack.ports import LOOPBACK
 from bench.load.webhooks import serve_batches
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from kafkaio import KafkaConnection
-from kafkaio.clients import new_admin, new_producer
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
-from kafkaio.settings_log import SettingsLog
-from kafkaio.topics import create_topics, delete_records, list_topics, topic_setting
-from kafkaio.transactions import fencing_producer
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
 from sluicemq.formats.archive import ArchiveFormat
-from tests.live.device import device, numbered, publish_all
-from tests.live.peers import eventually
-from tests.upgrade.sessions import SETTINGS, peer
+from sluicemq.kafka_io import KafkaConnection
+from sluicemq.kafka_io.clients import new_admin, new_producer
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.settings_log import SettingsLog
+from sluicemq.kafka_io.topics import create_topics, delete_records, list_topics, topic_setting
+from sluicemq.kafka_io.transactions import fencing_producer
+from tests.live.device import device, numbered, publish_all, subscribe_and_leave
+from tests.live.peers import eventually, peer
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(900)]
 
@@ -60,7 +59,7 @@ def options(tmp_path):
             partitions=1,
             client_partitions=1,
             kafka=KafkaConnection(broker.bootstrap),
-            gateway_settings=SETTINGS,
+            gateway_settings={"SLUICEMQ_APPLICATION_CLIENTS": "app.*"},
             archive=str(tmp_path / "archive"),
         )
 
@@ -110,9 +109,7 @@ async def test_nothing_is_repeated_or_left_unstored(options, tmp_path):
     with embedded_stack(options) as stack:
         [gateway] = stack.mqtt
         for client_id, filter in READERS.items():
-            async with device(gateway, client_id) as reader:
-                await reader.subscribe(filter)
-                await reader.leave()
+            await subscribe_and_leave(gateway, client_id, filter)
         produce(new_producer(kafka), TOPICS.inbox, "a/setpoint", "old", retain="1")
         await receive(gateway, ["old"])
         stack.wait_ready("sink", SECONDS)

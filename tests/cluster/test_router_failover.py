@@ -9,14 +9,15 @@ import pytest
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import NewTopic
 
-from contracts import subscription_record
-from contracts.kafka_topics import KafkaTopics, subscription_partition
-from contracts.probe_record import is_answer
-from contracts.publish_record import PublishRecord, encode_headers
-from contracts.routed_record import decode_route
-from kafkaio.clients import new_admin, new_consumer, new_producer
-from routing.errors import RouteTableError
 from routing.supervision.router_log import RouterLog
+from sluicemq.contracts import subscription_record
+from sluicemq.contracts.kafka_topics import KafkaTopics, subscription_partition
+from sluicemq.contracts.probe_record import is_answer
+from sluicemq.contracts.publish_record import PublishRecord, encode_headers
+from sluicemq.contracts.routed_record import decode_route
+from sluicemq.kafka_io.clients import new_admin, new_consumer, new_producer
+from sluicemq.kafka_io.settings_log import SettingsLog
+from sluicemq.routes.errors import RouteTableError
 from tests.job_process import job_process
 from tests.spark_session import submit_environment
 
@@ -88,6 +89,7 @@ def create_topics(kafka):
     wanted.append(NewTopic(APPLICATION, 1, replica_assignment=[[FROZEN]]))
     for created in admin.create_topics(wanted, request_timeout=60).values():
         created.result()
+    SettingsLog(kafka, TOPICS).write_version()
 
 
 def stored(router_log):

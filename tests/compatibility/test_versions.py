@@ -1,4 +1,4 @@
-"""The main path on the oldest and newest versions that docs/installation.md names."""
+"""The main path on the oldest and newest versions that docs/installation.md recommends."""
 
 import asyncio
 import json
@@ -11,19 +11,19 @@ import pytest
 
 from admin.cluster.kafka import KafkaObserver
 from admin.stack.gateway import MqttAddress
-from admin.stack.jars import KAFKA_VERSION_VARIABLE
+from admin.stack.jars import KAFKA_VERSION, KAFKA_VERSION_VARIABLE, broker_jars
 from admin.stack.kafka import running_kafka
 from admin.stack.wheel import build_wheel
 from bench.up import running_up
 from edge.mqtt.protocol import ProtocolVersion
-from kafkaio import KafkaConnection
+from sluicemq.kafka_io import KafkaConnection
 from tests.live.conftest import connect  # noqa: F401 - a fixture
 from tests.packaging.dependencies import declared
 from tests.packaging.installation import Installation
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(1_500)]
 
-OLDEST_KAFKA, NEWEST_KAFKA = "3.3.2", "4.4.0"
+OLDEST_KAFKA = "3.3.2"
 
 
 async def route(ready, connect):  # noqa: F811
@@ -38,14 +38,14 @@ async def route(ready, connect):  # noqa: F811
     assert await (await connect(gateway, client_id="offline", **kept)).payloads() == ["21.5"]
 
 
-@pytest.mark.parametrize("version", [OLDEST_KAFKA, NEWEST_KAFKA])
+@pytest.mark.parametrize("version", [OLDEST_KAFKA, KAFKA_VERSION])
 @pytest.mark.long
 async def test_an_existing_kafka(version, tmp_path, monkeypatch, connect):  # noqa: F811
     monkeypatch.setenv(KAFKA_VERSION_VARIABLE, version)
     with running_kafka(tmp_path / "kafka", stop_timeout=0) as (broker, _):
-        assert any(jar.name == f"kafka_2.13-{version}.jar" for jar in broker.class_path())
+        assert any(jar.name == f"kafka_2.13-{version}.jar" for jar in broker_jars())
         for action in "create", "check":
-            command = [sys.executable, "-m", "admin", "topics", action, "--kafka", broker.bootstrap]
+            command = [sys.executable, "-m", "sluicemq", "topics", action, "--kafka", broker.bootstrap]
             await asyncio.to_thread(subprocess.run, command, check=True)
         with running_up(tmp_path / "data", "--kafka", broker.bootstrap, "--gateways", "1") as up:
             await route(up.ready, connect)

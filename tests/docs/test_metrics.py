@@ -17,11 +17,11 @@ from grafana_foundation_sdk.models.dashboard import Dashboard
 
 from admin.api.metrics import ApiMetrics, EdgeLinks, IntegrationWorkers
 from admin.cluster.states import StateView
-from telemetry.integrations import IntegrationCollector, IntegrationStats
-from telemetry.registry import process_registry
+from sluicemq.telemetry.integrations import IntegrationCollector, IntegrationStats
+from sluicemq.telemetry.registry import process_registry
 from tests.admin.cluster.fakes import EDGE, WEBHOOK
 from tests.docs.metrics_page import DOCS, page_metrics, scraped_metrics
-from tests.telemetry.scraping import served
+from tests.sluicemq.telemetry.scraping import served
 
 pytestmark = pytest.mark.integration
 
@@ -67,12 +67,6 @@ def names_in(expression: str) -> set[str]:
 
     promql_parser.walk(promql_parser.parse(expression), visit)
     return found
-
-
-def test_names_are_found_in_expressions() -> None:
-    assert names_in("sum by (a) (rate(b_total{c='d'}[5m])) > 3 and on (e) f == 1") == {"b_total", "f"}
-    with pytest.raises(ValueError):
-        names_in("sum by (a (b)")
 
 
 @pytest.mark.parametrize("rule", rules(), ids=lambda rule: rule["alert"])

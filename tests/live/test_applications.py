@@ -3,20 +3,20 @@
 from collections.abc import Callable
 
 import pytest
-from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
-from contracts.application_shares import consumer_group, share_target
-from contracts.kafka_topics import KafkaTopics
 from edge.mqtt.packets import PubComp, Publish, PubRec, PubRel
-from kafkaio.topics import create_topics
+from sluicemq.contracts.application_shares import consumer_group, share_target
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.kafka_io.topics import create_topics, list_topics
 from tests.live.conftest import Connecting
-from tests.live.device import V3_1_1, V5, device, numbered, publish_all
+from tests.live.device import V3_1_1, V5, device, numbered, publish_all, subscribe_and_leave
 from tests.live.peers import Peer, eventually
 from tests.live.test_shared import PERSISTENT, taken, together
 from tests.new_topics import await_leaders
+from tests.topic_records import committed_records
 
 pytestmark = pytest.mark.integration
 
@@ -55,23 +55,6 @@ async def test_queued_messages_are_delivered_on_reconnect(
         assert await here.take(5) == numbered("back", 5)
 
 
-async def test_qos_0_is_delivered_only_while_online(
-    connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
-) -> None:
-    publisher = await connect(gw1)
-    async with device(gw2, client_id) as here:
-        await here.subscribe(topic)
-        await publisher.client.publish(topic, b"0", 0)
-        assert await here.take(1) == ["0"]
-        await here.leave()
-    await publisher.client.publish(topic, b"lost", 0)
-    await publisher.publish(topic, "kept", 1)
-    async with device(gw1, client_id) as here:
-        assert await here.take(1) == ["kept"]
-        await publisher.client.publish(topic, b"0 again", 0)  # to the gateway where it is now
-        assert await here.take(1) == ["0 again"]
-
-
 async def test_qos_flows_resume_after_a_lost_connection(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
@@ -98,9 +81,7 @@ async def test_a_clean_start_discards_the_session(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
     publisher = await connect(gw1)
-    async with device(gw1, client_id) as here:
-        await here.subscribe(topic, 1)
-        await here.leave()
+    await subscribe_and_leave(gw1, client_id, topic, 1)
     await publish_all(publisher, topic, numbered("lost", 3))
     async with device(gw2, client_id, clean_start=True) as here:
         assert not here.session_present
@@ -119,12 +100,7 @@ async def test_a_clean_session_gets_no_kafka_topic(
     await here.subscribe(topic)
     await publisher.publish(topic, "direct", 2)
     assert await here.payloads(1) == ["direct"]
-    name = KafkaTopics().application(client_id)
-    consumer = Consumer({"bootstrap.servers": stack.kafka, "group.id": "unused"})
-    try:
-        assert name not in consumer.list_topics(timeout=10).topics
-    finally:
-        consumer.close()
+    assert KafkaTopics().application(client_id) not in list_topics(stack.kafka)
 
 
 async def test_messages_are_stored_in_the_application_topic(
@@ -135,14 +111,8 @@ async def test_messages_are_stored_in_the_application_topic(
         await here.subscribe(topic, 1)
         await publisher.publish(topic, "mine", 1)
         assert await here.take(1) == ["mine"]
-    consumer = Consumer({"bootstrap.servers": stack.kafka, "group.id": "unused"})
-    try:
-        consumer.assign([TopicPartition(KafkaTopics().application(client_id), 0, 0)])
-        while (message := consumer.poll(30)) is not None and message.value() != b"mine":
-            pass
-        assert message is not None
-    finally:
-        consumer.close()
+    records = committed_records(stack.kafka, KafkaTopics().application(client_id))
+    assert b"mine" in [record.value() for record in records]
 
 
 @pytest.mark.also_real

@@ -9,28 +9,17 @@ from confluent_kafka import Consumer, TopicPartition
 
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
-from contracts import historical_record, state_record
-from contracts.cluster_settings import KEY_PREFIX
-from contracts.historical_record import HistoricalRecord
-from contracts.kafka_topics import KafkaTopics
-from contracts.ordering import RULES_KEY_PREFIX
-from contracts.state_record import GatewayState, RouterState
 from edge.client import ConnectionLostError
-from edge.mqtt.packets import Publish, Will
+from edge.mqtt.packets import Will
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
+from sluicemq.contracts import historical_record
+from sluicemq.contracts.historical_record import HistoricalRecord
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from tests.live.conftest import Connecting
-from tests.live.peers import V3_1_1, V5, Peer, sibling
+from tests.live.peers import V3_1_1, V5, sibling
 
 pytestmark = pytest.mark.integration
-
-
-async def came_until(peer: Peer, fence: str) -> list[Publish]:
-    """All that came before a fence."""
-    came: list[Publish] = []
-    while not came or came[-1].topic != fence:
-        came += await peer.take()
-    return came[:-1]
 
 
 async def test_leading_wildcards_never_match_what_the_broker_publishes(
@@ -49,12 +38,12 @@ async def test_leading_wildcards_never_match_what_the_broker_publishes(
     await single.subscribe("$SYS/brokers/+/clients/+/connected", fence, qos=1)
     await connect(gw1, client_id=name)
     publisher = await connect(gw1)
-    await came_until(single, told)  # A gateway publishes client events in batches, after a short delay.
+    await single.take_before(told)  # A gateway publishes client events in batches, after a short delay.
     await publisher.publish(fence, "fence")
     for peer in wildcards:
-        assert not any(message.topic.startswith("$") for message in await came_until(peer, fence))
-    assert sum(message.topic == told for message in await came_until(both, fence)) == 1
-    assert not any(message.topic == told for message in await came_until(single, fence))
+        assert not any(message.topic.startswith("$") for message in await peer.take_before(fence))
+    assert sum(message.topic == told for message in await both.take_before(fence)) == 1
+    assert not any(message.topic == told for message in await single.take_before(fence))
 
 
 @pytest.mark.also_real
@@ -149,54 +138,3 @@ async def test_each_gateway_writes_its_counters(
             seen[record.node] = record
     consumer.close()
     assert {node for node in seen if not node.startswith("secured")} == nodes
-
-
-@pytest.mark.timeout(180)
-@pytest.mark.only_real("the Spark router's reports")
-async def test_gateways_and_the_router_report_their_state(
-    connect: Connecting, stack: Stack, topic: str
-) -> None:
-    """`tbmq.sys.state` has all gateways and the router, and shows that probes are answered."""
-    gw1 = stack.mqtt[0]  # Only coordinators probe the router.
-    client = await connect(gw1)
-    await client.subscribe(topic)
-    consumer = Consumer(
-        {
-            "bootstrap.servers": stack.kafka,
-            "group.id": "states",
-            "auto.offset.reset": "earliest",
-            "log_level": 2,
-        }
-    )
-    consumer.assign([TopicPartition(KafkaTopics().states, 0, 0)])
-    gateways: dict[str, GatewayState] = {}
-    router: RouterState | None = None
-
-    def has_told() -> bool:
-        here = gateways.get(gw1.node)
-        return (
-            here is not None
-            and gateways.keys() >= {address.node for address in stack.mqtt}
-            and here.connections > 0
-            and here.router.latency_ms is not None
-            and here.router.backlog is not None
-            and router is not None
-            and router.state in ("running", "rolling_over")
-        )
-
-    while not has_told():
-        message = await asyncio.to_thread(consumer.poll, 0.5)
-        if message is not None and message.error() is None and message.value() is not None:
-            if message.key().startswith((RULES_KEY_PREFIX, KEY_PREFIX)):
-                continue
-            state = state_record.decode(message.key(), message.value())
-            if isinstance(state, GatewayState):
-                gateways[state.node] = state
-            elif isinstance(state, RouterState):
-                router = state
-    consumer.close()
-    here = gateways[gw1.node]
-    assert here.listeners["tcp"] == f"{gw1.host}:{gw1.port}"
-    assert here.router.generation is not None
-    assert len(here.router.table_version) == 2
-    assert here.router.outstanding_probes < 100

@@ -10,12 +10,12 @@ from email import message_from_bytes
 import pytest
 
 from admin.stack import wheel
-from bench.packages import installed
-from contracts.kafka_topics import KafkaTopics
-from tests.library.messages import inbox
-from tests.library.platforms import OLDEST, SETTINGS, older_java, oldest_python
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from tests.packages import installed
 from tests.packaging.installation import Installation
 from tests.routing.broker import Broker
+from tests.sluicemq.spark.messages import inbox
+from tests.sluicemq.spark.platforms import OLDEST, SETTINGS, older_java, oldest_python
 
 pytestmark = pytest.mark.system
 
@@ -34,6 +34,15 @@ for missing in (lambda: mqtt.routes, lambda: mqtt.read(spark, kafka_config="job.
         missing()
     except Exception as error:
         print(error)
+"""
+IMPORT_ALL = """
+import importlib, pkgutil, sluicemq
+
+for module in pkgutil.walk_packages(sluicemq.__path__, "sluicemq."):
+    try:
+        importlib.import_module(module.name)
+    except ModuleNotFoundError as error:
+        assert error.name in ("javaproperties", "webencodings", "cryptography"), error  # the extra kafka-config
 """
 
 
@@ -60,9 +69,12 @@ def test_it_has_one_package_and_no_dependency(small_wheel):
     )
 
 
-def test_the_oldest_python_compiles_it(small_wheel, tmp_path):
+def test_each_module_imports_on_the_oldest_python(small_wheel, tmp_path):
     shutil.unpack_archive(small_wheel, tmp_path, "zip")
-    subprocess.run([oldest_python(), "-m", "compileall", "-q", tmp_path], check=True)
+    python = {"cwd": tmp_path, "env": {"PYTHONPATH": str(installed(f"pyspark=={OLDEST}"))}, "text": True}
+    subprocess.run([oldest_python(), "-S", "-c", IMPORT_ALL], check=True, **python)
+    command = subprocess.run([oldest_python(), "-S", "-m", "sluicemq"], capture_output=True, **python)
+    assert "the command needs the full package" in command.stderr
 
 
 @pytest.mark.timeout(600)
@@ -90,5 +102,5 @@ def test_a_job_reads_and_writes_beside_its_own_packages(small_wheel, kafka, uniq
     assert [(record.topic, record.payload) for record in inbox(broker)] == [("out/a", b"21.5")]
     versions, routes, config = done.stdout.splitlines()[-3:]
     assert versions == f"{wheel.settings()['metadata']['version']} {OLDEST}"
-    assert "routes is unavailable: it needs Spark 4.2" in routes
+    assert "routes is unavailable: it needs Spark 4.3" in routes
     assert "pip install 'sluicemq-spark[kafka-config]'" in config

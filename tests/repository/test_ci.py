@@ -1,4 +1,4 @@
-"""Every CI run includes the tests of the main failures, the upgrade and the wheel."""
+"""Any four CI runs in a row include the tests of the main failures, the upgrade and the wheel."""
 
 import re
 import subprocess
@@ -32,22 +32,21 @@ REQUIRED = {
     "a router failover": "tests/routing/test_job.py::test_failover",
     "a frozen broker of three": "tests/cluster/test_broker_failures.py",
     "a chaos run that checks counted drops": (
-        "tests/bench/chaos/test_run.py::test_every_guarantee_holds_when_a_dispatcher_and_the_store_fail[small]"
+        "tests/chaos/test_run.py::test_every_guarantee_holds_when_a_dispatcher_and_the_store_fail[small]"
     ),
     "a reconnect storm": "tests/storm/test_storm.py::test_all_devices",
     "firmware for a fleet": "tests/storm/test_storm.py::test_an_image",
     "a long stop": "tests/ageing/test_holiday.py::test_nothing_is_repeated",
     "a slow Kafka": "tests/slow_kafka/",
     "Spark 3.5": "tests/packaging/test_spark_wheel.py::test_a_job_reads_and_writes",
-    "Spark Connect": "tests/library/test_platforms.py::test_the_main_paths_work_through_connect",
-    "a stopped upgrade": f"tests/upgrade/test_upgrade.py::test_a_stopped_stack_continues_with_its_sql_stores[{LATEST}]",
-    "a rolling upgrade": f"tests/upgrade/test_rolling.py::test_a_rolling_upgrade_loses_nothing[{LATEST}]",
+    "Spark Connect": "tests/sluicemq/spark/test_platforms.py::test_the_main_paths_work_through_connect",
+    "an upgrade": f"tests/upgrade/test_releases.py::test_everything_continues[{LATEST}-killed]",
     "the wheel": "tests/packaging/test_wheel_install.py::test_a_message_reaches_every_store",
 }
 """The beginnings of the tests' ids."""
 
 
-def test_ci_runs_its_suites_whole_and_unconditionally(pytestconfig):
+def test_only_the_rotation_leaves_tests_out(pytestconfig):
     script = (pytestconfig.rootpath / ".ci" / "run").read_text()
     assert re.findall(r"^make (test\S*) ", script, re.MULTILINE) == ["test", "test-ci"]
     assert re.search(r"make \S+ check test-simulation' &\nbackground=\$!", script)

@@ -5,18 +5,17 @@ import pickle
 import pytest
 from pyspark.errors import PySparkException
 
-from kafkaio import KafkaConnection
 from routing import job
-from routing.connection_options import connection_options
 from routing.failures import Failure
-from routing.messages.datasource import MqttMessages
 from routing.records import sink_options
 from routing.replay import job as replay_job
-from routing.replay.replay import Replay
-from routing.routes.datasource import MqttRoutes
-from sluicemq.kafka.errors import KafkaAccessError, KafkaConfigError
-from sluicemq.kafka.security import PasswordLogin
-from sluicemq.kafka.source import source_options
+from sluicemq.kafka_config.errors import KafkaAccessError, KafkaConfigError
+from sluicemq.kafka_config.security import PasswordLogin
+from sluicemq.kafka_config.source import source_options
+from sluicemq.kafka_io import KafkaConnection
+from sluicemq.replay.replay import Replay
+from sluicemq.routes.connection_options import connection_options
+from sluicemq.routes.datasource import MqttRoutes
 
 PASSWORD = "correct-horse"
 
@@ -31,15 +30,12 @@ def config(tmp_path, mock_kafka):
     return file
 
 
-@pytest.mark.parametrize(
-    ("source", "view"),
-    [(MqttMessages, {}), *((MqttRoutes, {"view": view}) for view in ("routes", "subscriptions", "changes"))],
-)
-def test_an_executor_gets_the_connection_without_the_file(config, monkeypatch, source, view):
-    monkeypatch.setattr("routing.connection_options.check_access", lambda *_, **__: True)
+@pytest.mark.parametrize("view", ["routes", "subscriptions", "changes"])
+def test_an_executor_gets_the_connection_without_the_file(config, monkeypatch, view):
+    monkeypatch.setattr("sluicemq.routes.connection_options.check_access", lambda *_, **__: True)
     connection = KafkaConnection.load(None, config)
     options = connection_options(connection)
-    shipped = pickle.dumps(source(options | view).reader(None))
+    shipped = pickle.dumps(MqttRoutes(options | {"view": view}).reader(None))
     config.unlink()
     reader = pickle.loads(shipped)  # noqa: S301 - pickled above
     assert connection in vars(reader).values()
@@ -52,17 +48,17 @@ def test_credentials_without_a_file_are_not_silently_dropped():
 
 
 def test_the_flag_reaches_sparks_source_and_sink(config):
-    settings = job.parse_arguments(["--kafka-config", str(config), "--checkpoint", "unused"])
+    settings = job.parse_arguments(["--kafka-config", str(config)])
     for options in (source_options(settings.kafka, settings.topics), sink_options(settings.kafka)):
         assert PASSWORD in options["kafka.sasl.jaas.config"]
 
 
-@pytest.mark.parametrize(("main", "option"), [(job.main, "--checkpoint"), (replay_job.main, "--explain")])
+@pytest.mark.parametrize(("main", "option"), [(job.main, "--router-id"), (replay_job.main, "--explain")])
 def test_a_rejected_job_exits_before_it_starts_spark(config, monkeypatch, capsys, main, option):
     def reject(kafka, **_):
         raise KafkaAccessError(f"wrong password for {kafka.login.username}")
 
-    monkeypatch.setattr("routing.access.check_access", reject)
+    monkeypatch.setattr("sluicemq.kafka_io.version_check.check_access", reject)
     monkeypatch.setattr(replay_job, "check_access", reject)
     monkeypatch.setattr(job, "configure_logs", lambda *_, **__: None)
     for module in (job, replay_job):

@@ -2,19 +2,19 @@
 
 import pytest
 
-from contracts import drop_record
-from contracts.drop_record import MISSING_TOPIC, OVERSIZE, Drop
-from contracts.probe_record import is_answer
-from contracts.publish_record import QOS_HEADERS, RouteHit, routes_header
 from routing import job
 from routing.report_log import ReportLog
 from routing.size_guard import SizeLimits, drop_oversize
 from routing.supervision.generations import Generation
 from routing.supervision.planning import QueryPlan
 from routing.supervision.survey import Survey
-from routing.transforms.drops import reported_to
 from sluicemq.columns.headers import HEADERS_DDL
+from sluicemq.contracts import drop_record
+from sluicemq.contracts.drop_record import MISSING_TOPIC, OVERSIZE, Drop
+from sluicemq.contracts.probe_record import is_answer
+from sluicemq.contracts.publish_record import QOS_HEADERS, RouteHit, routes_header
 from sluicemq.formats.message_table import PROBE_KEY
+from sluicemq.router_steps.drops import reported_to
 
 pytestmark = pytest.mark.integration
 
@@ -63,7 +63,7 @@ def test_drops_are_reported_while_a_real_time_batch_runs(spark, broker, tmp_path
         checkpoint=tmp_path / "generation",
         survey=Survey(frozenset(), frozenset([gone]), routes),
     )
-    settings = job.Settings(broker.bootstrap, None, "realtime", 5, broker.topics, tmp_path)
+    settings = job.Settings(broker.bootstrap, "realtime", 5, broker.topics, tmp_path)
     reports = ReportLog(broker.bootstrap, broker.topics.of_drops()).prepare()
     query = job.prepare_query(spark, settings, plan, keep=reported_to(reports)).start()
     try:

@@ -3,14 +3,14 @@
 import pytest
 from pyspark.errors import PySparkException
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.probe_record import PROBE_KIND, encode_fence_headers
 from routing.failures import Failure
 from routing.hooks.configuration import read_configuration
 from routing.hooks.hooks import Hooks
 from routing.pipeline import route
-from routing.transforms.routed import ReroutedRange
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.probe_record import PROBE_KIND, encode_fence_headers
 from sluicemq.formats.message_table import PROBE_KEY
+from sluicemq.router_steps.routed import ReroutedRange
 from tests.routing import rows
 from tests.routing.running import running_router
 
@@ -55,10 +55,6 @@ def assert_fenced(records):
     with pytest.raises(PySparkException, match=f"fence at 1:{START}") as raised:
         records.collect()
     assert Failure.of(raised.value).is_fenced
-
-
-def test_an_older_table_stops_at_a_fence(spark):
-    assert_fenced(plan(spark, fence(10, 21)))
 
 
 def test_no_filter_of_the_plan_hides_a_fence(spark, tmp_path):

@@ -11,12 +11,12 @@ import pytest
 
 from admin.cluster.states import StateReader
 from bench.relay import KafkaRelay
-from contracts.probe_record import is_answer
-from contracts.routed_record import decode_route
 from routing.job import ACTIVE, STANDING_BY, parse_arguments
 from routing.supervision.router_log import RouterLog
 from routing.supervision.supervisor import PROOF_RECORDS
+from sluicemq.contracts.routed_record import decode_route
 from tests.job_process import job_process, kill_jvm, wait_until_started
+from tests.routing.broker import deduplicated, messages
 from tests.spark_session import submit_environment
 
 TOPICS = 7
@@ -56,14 +56,9 @@ def traffic(broker, sent):
 
 def delivered(broker, count):
     """The numbers by topic, deduplicated as a gateway does it."""
-    numbers, highest = defaultdict(list), {}
-    for record in broker.records(broker.topics.downlink("n1")):
-        route = decode_route(record.headers)
-        if not is_answer(record.headers) and route.offset > highest.get(route.partition, -1):
-            highest[route.partition] = route.offset
-            numbers[route.topic].append(int(record.value))
-            if sum(map(len, numbers.values())) == count:
-                break
+    numbers, records = defaultdict(list), broker.records(broker.topics.downlink("n1"))
+    for record in itertools.islice(deduplicated(messages(records)), count):
+        numbers[decode_route(record.headers).topic].append(int(record.value))
     return numbers
 
 
@@ -131,9 +126,9 @@ def test_a_slow_kafka_causes_no_takeover_and_no_restart(broker, tmp_path):
     ("arguments", "sentence"),
     [
         (["--kafka", "k:1", "--router-id", "a b"], "use 1 to 100 letters"),
-        (["--kafka", "k:1", "--checkpoint", "c", "--batch-seconds", "0"], "--batch-seconds"),
-        (["--kafka", "k:1", "--checkpoint", "c", "--topic-prefix", "a b"], "prefix"),
-        (["--kafka", "k:1", "--checkpoint", "c", "--trigger", "often"], "available-now"),
+        (["--kafka", "k:1", "--batch-seconds", "0"], "--batch-seconds"),
+        (["--kafka", "k:1", "--topic-prefix", "a b"], "prefix"),
+        (["--kafka", "k:1", "--trigger", "often"], "available-now"),
     ],
 )
 def test_invalid_arguments_are_rejected(

@@ -8,23 +8,23 @@ from functools import partial
 
 from admin.clients.commands import Commands
 from admin.clients.errors import ClusterTimeoutError, NotReadyError
-from bench.chaos import history
-from bench.chaos.history import DISCONNECTED, NEVER, Change, Wait
-from bench.chaos.plan import V4, V5, PublisherPlan, SubscriberPlan
-from bench.chaos.traffic import Publisher, Subscriber
-from bench.chaos.workload import client_of
-from contracts import session_event
-from contracts.command_answer import MOVED
-from contracts.kafka_topics import KafkaTopics
-from contracts.session_event import CHANGE, DISCONNECT
 from edge.client import Client, ConnectionLostError
 from edge.mqtt.packets import Connect, Publish, Subscription
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import PacketType
 from edge.mqtt.reason_codes import FAILURE
 from edge.mqtt.writing import write_packet
-from kafkaio.writing import Writer
+from sluicemq.contracts import session_event
+from sluicemq.contracts.command_answer import MOVED
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.session_event import CHANGE, DISCONNECT
 from sluicemq.formats.mount_points import MountPoint
+from sluicemq.kafka_io.writing import Writer
+from tests.chaos import history
+from tests.chaos.history import DISCONNECTED, NEVER, Change, Wait
+from tests.chaos.plan import V4, V5, PublisherPlan, SubscriberPlan
+from tests.chaos.traffic import Publisher, Subscriber
+from tests.chaos.workload import client_of
 from tests.simulation.hasty_clients import HASTY_CLIENTS
 from tests.simulation.omissions import omit_packets
 
@@ -180,11 +180,6 @@ class AdministeredPlan(SubscriberPlan):
 
 
 class Administered(Subscriber):
-    @property
-    def _in_cluster(self):
-        tenant = self._context.tenant
-        return MountPoint(tenant).client_id(self.name) if tenant else self.name
-
     async def roam(self):
         await asyncio.gather(super().roam(), self._administer())
 
@@ -199,7 +194,7 @@ class Administered(Subscriber):
                 continue
             if self._choice.random() < _DISCONNECTING:
                 self._record("is disconnected by an administrator")
-                await self._command(partial(commands.send, self._in_cluster, DISCONNECT))
+                await self._command(partial(commands.send, self._context.cluster_id(self.name), DISCONNECT))
                 continue
             change = Change(*self._choice.choice(self.plan.changes), self._timeline.now())
             self._session.changes.append(change)
@@ -208,13 +203,13 @@ class Administered(Subscriber):
             change.acknowledged_at = self._timeline.now()
 
     def _send_change(self, commands, change):
-        tenant = self._context.tenant
+        tenant, client_id = self._context.tenant, self._context.cluster_id(self.name)
         filter = MountPoint(tenant).filter(change.filter) if tenant else change.filter
         if change.qos is None:
-            return commands.send(self._in_cluster, CHANGE, filters=[filter])
+            return commands.send(client_id, CHANGE, filters=[filter])
         floors = commands.newest_publishes()
         wanted = session_event.Subscription(filter, change.qos, floors=floors, by_administrator=True)
-        return commands.send(self._in_cluster, CHANGE, [wanted])
+        return commands.send(client_id, CHANGE, [wanted])
 
     async def _command(self, send):
         """Repeat it until it is carried out, as the errors advise."""

@@ -10,21 +10,20 @@ from types import SimpleNamespace
 
 from admin.clients.errors import ClusterTimeoutError, NotReadyError
 from admin.cluster.questions import Questions
-from admin.cluster.states import ALIVE
-from bench.chaos.context import until
-from bench.chaos.history import EDGE, GATEWAY, KAFKA, NEVER, ROUTER, SINK, STORE, Failure
-from contracts.record_format import NEWEST_FORMAT
-from contracts.state_record import GatewayState
-from contracts.trace_record import TraceSwitch, encode_switch
-from contracts.wall_clock import epoch_ms
 from coordinator.fencing import node_transactional_id
 from edge.client import Client, ConnectionLostError
 from edge.mqtt.packets import Connect, Subscription
-from kafkaio import KafkaException
-from kafkaio.writing import Writer
-from sluicemq.formats.mount_points import MountPoint
+from sluicemq.contracts.cluster_version import UNNUMBERED
+from sluicemq.contracts.state_record import GatewayState
+from sluicemq.contracts.trace_record import TraceSwitch, encode_switch
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.system_topics import PRESENCE
-from tests.simulation import retention, store
+from sluicemq.kafka_io import KafkaException
+from sluicemq.kafka_io.settings_log import SettingsLog
+from sluicemq.kafka_io.writing import Writer
+from tests.chaos.context import until
+from tests.chaos.history import EDGE, GATEWAY, KAFKA, NEVER, ROUTER, SINK, STORE, Failure
+from tests.simulation import retention, store, upgrading
 from tests.simulation.cluster import KAFKA as KAFKA_ADDRESS
 from tests.simulation.growing import try_to_grow
 from tests.simulation.kafka.broker import broker
@@ -90,8 +89,7 @@ class Stage:
         """Of all tenants, each with its client id in the cluster."""
         for context in self._contexts:
             for session in context.history.sessions:
-                tenant = context.tenant
-                yield MountPoint(tenant).client_id(session.client) if tenant else session.client, session
+                yield context.cluster_id(session.client), session
 
     def node(self, role):
         cluster = self.cluster
@@ -101,6 +99,12 @@ class Stage:
 
     def process(self, name):
         return self.cluster.components[name].process
+
+    async def stop(self, name, number=signal.SIGTERM):
+        """Send a component a signal, and wait until that process has ended."""
+        send_signal(process := self.process(name), number)
+        async with self.context.expecting(f"{name} to stop"):
+            await until(lambda: process.is_dead)
 
     @asynccontextmanager
     async def failing(self, role, name, how, *, only_delays=False):
@@ -223,11 +227,9 @@ async def kill(stage, role):
 
 @node_fault
 async def restart(stage, role):
-    process = stage.process(name := stage.node(role))
+    name = stage.node(role)
     async with stage.failing(role, name, "gets SIGTERM", only_delays=True):
-        send_signal(process, signal.SIGTERM)
-        async with stage.context.expecting(f"{name} to stop"):
-            await until(lambda: process.is_dead)
+        await stage.stop(name)
 
 
 @node_fault
@@ -363,6 +365,44 @@ async def grow(stage):
             cluster.launch(component.name)
 
 
+@fault(weight=0.0)
+async def upgrade(stage):
+    """The cluster is stopped, upgraded and started. The spooling edge stays up, and is upgraded some time later."""
+    cluster, context = stage.cluster, stage.context
+    *edges, site = cluster.edges
+    roles = dict.fromkeys(edges, EDGE) | dict.fromkeys((*cluster.gateways, *cluster.coordinators), GATEWAY)
+    stopped = [cluster.components[name] for name in (*roles, "router", "sink")]
+    async with AsyncExitStack() as paused:
+        await paused.enter_async_context(stage.failing(EDGE, site, "stays at an earlier version"))
+        upgrading.make_older(stage.process(site))
+        for component in stopped:
+            name = component.name
+            component.restart_seconds = None
+            if name in roles:
+                how = stage.failing(roles[name], name, "gets SIGTERM", only_delays=True)
+                await paused.enter_async_context(how)
+                await stage.stop(name)
+            else:
+                await paused.enter_async_context(
+                    stage.failing(ROUTER if name == "router" else SINK, name, "is killed")
+                )
+                await stage.stop(name, signal.SIGKILL)
+        await asyncio.to_thread(SettingsLog(KAFKA_ADDRESS, cluster.topics).write_version, UNNUMBERED)
+        cluster.launch(early := stage.node(GATEWAY))
+        async with context.expecting(f"{early} to exit, because the cluster is not upgraded"):
+            await until(lambda: stage.process(early).is_dead)
+        assert "sluicemq cluster upgrade" in cluster.crashes.pop()
+        await asyncio.to_thread(upgrading.upgrade, KAFKA_ADDRESS, cluster.topics)
+        for component in stopped:
+            component.restart_seconds = 1.0
+            cluster.launch(component.name)
+        async with context.expecting(f"{site} to be refused"):
+            while not await asyncio.to_thread(upgrading.is_refused, KAFKA_ADDRESS, cluster.topics, site):  # noqa: ASYNC110
+                await asyncio.sleep(1.0)
+        await stage.hold(site)
+        await stage.stop(site)
+
+
 @background
 async def lagging_sink(stage, random):
     while True:
@@ -449,12 +489,8 @@ async def presence_watchers(stage, random):
 async def inquiries(stage, random):
     """An operator traces clients, and asks any node about them, whatever state they are in."""
     context, topics = stage.context, stage.cluster.topics
-    reports = [
-        GatewayState(name, 0, 5.0, "", 0, record_format=NEWEST_FORMAT) for name in context.history.nodes
-    ]
-    running = SimpleNamespace(
-        gateways=lambda: [(state, SimpleNamespace(liveness=ALIVE)) for state in reports]
-    )
+    reports = [GatewayState(name, 0, 5.0, "", 0) for name in context.history.nodes]
+    running = SimpleNamespace(running_nodes=lambda: reports)
     questions, writer = Questions(KAFKA_ADDRESS, topics, running), Writer(KAFKA_ADDRESS)
 
     def inquire(node, client_id):

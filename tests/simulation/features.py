@@ -6,7 +6,8 @@ A feature publishes below `ROOT/<its name>`, so that features cannot hide each o
 from dataclasses import replace
 from itertools import product
 
-from bench.chaos.plan import (
+from sluicemq.formats.system_topics import PRESENCE
+from tests.chaos.plan import (
     DERIVED,
     MOVED,
     V4,
@@ -18,7 +19,6 @@ from bench.chaos.plan import (
     SubscriberPlan,
     twins,
 )
-from sluicemq.formats.system_topics import PRESENCE
 from tests.simulation.clients import (
     AdministeredPlan,
     CarelessPlan,
@@ -319,6 +319,22 @@ def backlogs(random):
         _subscriber(random, "device-behind", filter, 1, **slow, offline=(0.5, 2.0)),
         _subscriber(random, "member-steady", group, 1, **_STEADY),
         _subscriber(random, "member-behind", group, 1, RestartingPlan, **slow, offline=(6.0, 10.0)),
+    ]
+
+
+@feature
+def backups(random):
+    """The seed takes backups (backups.py). No member keeps up, so their messages keep moving between them."""
+    kind, qos = random.choice(("", "", APPLICATION)), random.choice((1, 2))
+    name = "appshares" if kind else "backups"
+    group = f"$share/saved/{APPLICATIONS_FILTER if kind else f'{ROOT}/backups/#'}"
+    slow = {"pause": 2.0, "online": (0.3, 2.0), "offline": (2.0, 7.0)}
+    publisher, topic = _publisher(random, "saved", pace=2.0), f"{ROOT}/{name}/saved"
+    return [
+        replace(publisher, topics=((topic, qos),)),
+        _subscriber(random, f"{kind}member-saved", group, qos, **slow),
+        _subscriber(random, f"{kind}member-restarting", group, qos, RestartingPlan, **slow),
+        _subscriber(random, f"{random.choice(('device-', APPLICATION))}saved", topic, 2, **slow),
     ]
 
 

@@ -1,9 +1,9 @@
 """Kafka's log cleaner, as early as the guarantees allow: they assume that no reader falls behind the retention."""
 
-from bench.chaos.history import NEVER
-from contracts.consumer_groups import sessions_group, shares_group
-from contracts.partitioner import partition_of
-from contracts.router_record import POSITIONS
+from sluicemq.contracts.consumer_groups import sessions_group, shares_group
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.router_record import POSITIONS
+from tests.chaos.history import NEVER
 from tests.simulation import store
 from tests.simulation.kafka.broker import broker
 from tests.simulation.machine.scheduler import scheduler
@@ -16,9 +16,7 @@ _EXCHANGES = 40.0
 def clean_up(stage, age):
     """Compact, and delete what is older than `age` seconds and has been passed on."""
     topics, context = stage.cluster.topics, stage.context
-    for topic in broker.topics.values():
-        for partition in topic.partitions if topic.settings["cleanup.policy"] == "compact" else ():
-            partition.compact()
+    compact()
     age += _current_outage(context)
     if positions := broker.partition(topics.router, POSITIONS).committed():
         _delete(topics.publishes, position_in(positions[-1].value), age + _EXCHANGES)
@@ -26,6 +24,12 @@ def clean_up(stage, age):
         offsets = broker.groups[group(topics.prefix)].offsets
         _delete(topic, {number: offset for (_, number), (offset, _) in offsets.items()}, age)
     _delete(topics.persisted, _stored(topics.persisted, stage.sessions()), age)
+
+
+def compact():
+    for topic in broker.topics.values():
+        for partition in topic.partitions if topic.settings["cleanup.policy"] == "compact" else ():
+            partition.compact()
 
 
 def _current_outage(context):

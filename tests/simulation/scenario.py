@@ -6,9 +6,9 @@ Most things are left out of most seeds. Those that remain then meet often, which
 from dataclasses import dataclass, replace
 from random import Random
 
-from bench.chaos.history import Limits
-from bench.chaos.plan import SHARING, ClientPlan
-from contracts.record_format import Sharing
+from sluicemq.contracts.sharing import Sharing
+from tests.chaos.history import Limits
+from tests.chaos.plan import SHARING, ClientPlan
 from tests.simulation import limits
 from tests.simulation.cluster import Layout
 from tests.simulation.faults import BACKGROUND, FAULTS
@@ -24,7 +24,8 @@ _GROWING_SHARE = 0.1
 _TENANTS_SHARE = 0.1
 _LOGINS_SHARE = 0.25
 _OFFLINE_SHARE = 0.5
-"""Of the seeds with a spool."""
+_UPGRADE_SHARE = 0.2
+"""Both are of the seeds with a spool."""
 _QUEUED_BYTES = 120
 """For each message: a little more than it counts."""
 
@@ -84,6 +85,8 @@ def scenario_of(seed):
     faults = random("faults").choices(possible, weights, k=random("fault count").choice((0, 1, 1, 2, 2, 3)))
     if "spool" in features and random("offline_site").random() < _OFFLINE_SHARE:
         faults.append("offline_site")
+    if "spool" in features and random("upgrade").random() < _UPGRADE_SHARE:
+        faults.append("upgrade")
     if random("grow").random() < _GROWING_SHARE:
         faults.append("grow")
     background = [name for name in BACKGROUND if random(name).random() < 0.35]
@@ -136,14 +139,13 @@ def _layout(random, features, queues):
         "batch_delay": random.choice((0.0, 0.012, 0.1)),
     }
     partitions = random.choice((1, 2, 2, 4))
-    record_format, sharing = random.choice(((3, SHARING), (2, SHARING), (3, Sharing()), (1, Sharing())))
+    sharing = random.choice((SHARING, SHARING, Sharing(), Sharing()))
     layout = Layout(
         gateways,
         edges + ("spool" in features),
         coordinators,
         partitions=partitions,
         settings=settings,
-        record_format=record_format,
         sharing=sharing,
         stored_limit=queues.stored,
         sink_seconds=random.choice((0.5, 2.0, 5.0)),

@@ -3,15 +3,16 @@
 import re
 from dataclasses import replace
 
-from bench.chaos.history import History
-from bench.chaos.verdict import Guarantee, Verdict, judge
-from bench.chaos.workload import Workload
+from edge.gateway import gateway
 from edge.gateway.access import access
-from identity.answers import NO_RULES, ClientType, Rules, Success
-from identity.chain import Chain
-from identity.filter_rules import FILTER
 from sluicemq.formats.mount_points import MountPoint
 from sluicemq.formats.system_topics import PRESENCE
+from sluicemq.identity.answers import NO_RULES, ClientType, Rules, Success
+from sluicemq.identity.chain import Chain
+from sluicemq.identity.filter_rules import FILTER
+from tests.chaos.history import History
+from tests.chaos.verdict import Guarantee, Verdict, judge
+from tests.chaos.workload import Workload
 
 TENANTS = ("acme", "customers/globex")
 AUTHENTICATING = {"providers": ("jwt",)}
@@ -47,7 +48,7 @@ def mount_clients(mount_point_of, application_clients, login_of=without_rules):
         async def close(self):
             pass
 
-    access.open_access = lambda _url, *others: access.Access(Chain([Provider()]), None, *others)
+    gateway.open_access = lambda _url, *others: access.Access(Chain([Provider()]), None, *others)
 
 
 def in_password(attempt):

@@ -2,13 +2,13 @@
 
 import itertools
 
-from bench.chaos.plan import SubscriberPlan
 from sluicemq.formats.topics import parse_share
+from tests.chaos.plan import SubscriberPlan
 from tests.simulation.limits import traits_of as traits_of_limits
 from tests.simulation.scenario import scenario_of
 
 _WINDOW = "edge.gateway.delivery.devices.buffer:WINDOW_MESSAGES"
-_PAGE = "contracts.link.retained:MAX_PAGE_BYTES"
+_PAGE = "sluicemq.contracts.link.retained:MAX_PAGE_BYTES"
 _SMALL = 100
 """Messages. A seed's traffic overflows a queue below this limit."""
 _SAMPLE = 20_000

@@ -3,10 +3,8 @@
 import sqlite3
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import closing, contextmanager
-from dataclasses import dataclass
-from pathlib import Path
 
 import redis
 from pyspark.sql import SparkSession
@@ -16,38 +14,18 @@ from sinks.persisted import folding
 from sinks.persisted.destination import PersistedDestination
 from sinks.persisted.store import StoreSettings, read_positions
 from sinks.supervision import Supervisor
-from stores import Store
+from sluicemq.stores import Store
 from tests.sinks.log import Log
-
-TIMEOUT = 120.0
-"""A busy machine may need this long to start a query."""
-
-
-@dataclass
-class Sink:
-    """A handle to the running sink."""
-
-    supervisor: Supervisor
-    thread: threading.Thread
-    started: threading.Event
-    errors: list[BaseException]
-
-    def wait(self) -> None:
-        """Wait for the sink to exit, and re-raise its error."""
-        self.thread.join(TIMEOUT)
-        assert not self.thread.is_alive()
-        if self.errors:
-            raise self.errors[0]
+from tests.supervisor_thread import TIMEOUT, Running, supervising
 
 
 @contextmanager
 def running_sink(
     spark: SparkSession, log: Log, store: StoreSettings, trigger: str = "microbatch", interval_ms: int = 100
-) -> Iterator[Sink]:
+) -> Iterator[Running]:
     """Run a sink until the block ends."""
     settings = Settings(log.bootstrap, store, trigger, interval_ms, log.topics)
     started = threading.Event()
-    errors: list[BaseException] = []
     supervisor = Supervisor(
         start=lambda writer, checkpoint: start_query(spark, settings, writer, checkpoint),
         started=started.set,
@@ -56,21 +34,8 @@ def running_sink(
         open=lambda: PersistedDestination(store, log.bootstrap, log.topics),
         check_seconds=0.5,
     )
-
-    def run() -> None:
-        try:
-            supervisor.run()
-        except BaseException as error:
-            errors.append(error)
-
-    thread = threading.Thread(target=run, daemon=True)
-    thread.start()
-    try:
-        yield Sink(supervisor, thread, started, errors)
-    finally:
-        supervisor.stop()
-        thread.join(TIMEOUT)
-    assert not thread.is_alive()
+    with supervising(supervisor, started) as sink:
+        yield sink
     close_cached_store(store)
 
 
@@ -116,29 +81,3 @@ def empty(settings: StoreSettings) -> None:
         for (table,) in connection.execute("SELECT name FROM sqlite_master WHERE type = 'table'").fetchall():
             if table != "alembic_version":
                 connection.execute(f"DELETE FROM {table}")  # noqa: S608 - a name from the catalogue
-
-
-def kept_copy(settings: StoreSettings) -> Callable[[], None]:
-    """Back up a store; the returned function restores it, and needs the store to be idle."""
-    if settings.url.startswith("redis"):
-        with redis.Redis.from_url(settings.url) as client:
-            dumped = [(key, client.dump(key)) for key in client.scan_iter(f"{settings.prefix}:*")]
-
-        def put_back_keys() -> None:
-            empty(settings)
-            with redis.Redis.from_url(settings.url) as client:
-                for key, value in dumped:
-                    client.restore(key, 0, value)
-
-        return put_back_keys
-    file = Path(settings.url.removeprefix("sqlite:///"))
-    copy = file.with_suffix(".copy")
-    with closing(sqlite3.connect(file)) as connection:
-        connection.execute(f"VACUUM INTO '{copy}'")
-
-    def put_back_file() -> None:
-        # Restore in place: unlike a stopped sink's workers, this session's keep running.
-        with closing(sqlite3.connect(copy)) as source, closing(sqlite3.connect(file)) as target:
-            source.backup(target)
-
-    return put_back_file

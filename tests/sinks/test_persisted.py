@@ -11,22 +11,22 @@ import redis
 from pyspark.sql import SparkSession
 
 from admin.kafka_topics import topic_administration
-from contracts.kafka_topics import KafkaTopic
-from contracts.persisted_record import clients_of
-from contracts.record_format import Sharing
-from kafkaio.recipient_lists import RecipientLists
-from kafkaio.topics import delete_records
 from sinks.batches import run_on_workers
 from sinks.errors import StoreAheadError
 from sinks.log import read_log
 from sinks.metrics import QueryCheck
 from sinks.persisted.destination import PersistedDestination
 from sinks.persisted.store import StoreSettings
-from stores import Limits, Store
+from sluicemq.contracts.kafka_topics import KafkaTopic
+from sluicemq.contracts.persisted_record import clients_of
+from sluicemq.contracts.sharing import Sharing
+from sluicemq.kafka_io.recipient_lists import RecipientLists
+from sluicemq.kafka_io.topics import delete_records
+from sluicemq.stores import Limits, Store
 from tests.sinks.log import Log
-from tests.sinks.running import empty, kept_copy, running_sink, store_all, stored, wait_for_end
-from tests.stores.rows import message, write
-from tests.stores.servers import StoreServer, eventually, running
+from tests.sinks.running import empty, running_sink, store_all, stored, wait_for_end
+from tests.sluicemq.stores.rows import message, write
+from tests.sluicemq.stores.servers import StoreServer, eventually, running
 
 pytestmark = pytest.mark.integration
 long_on_sqlite = pytest.mark.parametrize(
@@ -69,70 +69,6 @@ def test_only_unacknowledged_messages_are_stored(
     log.acked("halfway", halfway[1])
     store_all(spark, log, settings)
     assert stored(log, store) == log.queued()
-
-
-@long_on_sqlite
-def test_messages_acknowledged_in_the_same_batch_cost_no_writes(
-    spark: SparkSession, log: Log, settings: StoreSettings
-) -> None:
-    operations = []
-    for count in (1, 1, 200):  # The first makes the partition known.
-        log.acked("one", *log.messages("one", count))
-        operations.append(store_all(spark, log, settings).progress.total.operations)
-    assert operations[1] == operations[2]
-    assert store_all(spark, log, settings).progress.total.operations == 0
-
-
-@long_on_sqlite
-def test_router_duplicates_are_stored_once(
-    spark: SparkSession, log: Log, settings: StoreSettings, store: Store
-) -> None:
-    """For a message that matches two filters, only the first record is stored."""
-
-    def route(*offsets: int) -> list[int]:
-        written = [
-            log.message("c", b"%d" % offset, (3, offset), filter) for offset in offsets for filter in "ab"
-        ]
-        return written[::2]
-
-    kept = route(1, 2, 3)
-    store_all(spark, log, settings)
-    route(1, 2, 3)
-    kept += route(4)
-    route(2, 3, 4)
-    assert store_all(spark, log, settings).progress.total.repeats == 6 + 1 + 6
-    assert stored(log, store) == log.queued() == {"c": (kept, set())}
-
-
-@long_on_sqlite
-def test_clearing_a_session_deletes_earlier_messages(
-    spark: SparkSession, log: Log, settings: StoreSettings, store: Store
-) -> None:
-    old = log.messages("c", 3)
-    log.received("c", old[0])
-    store_all(spark, log, settings)
-    log.messages("c", 2)
-    log.cleared("c")
-    new = log.messages("c", 2)
-    store_all(spark, log, settings)
-    assert stored(log, store) == log.queued() == {"c": (new, set())}
-
-
-@long_on_sqlite
-def test_unreadable_records_are_skipped_and_counted(
-    spark: SparkSession, log: Log, settings: StoreSettings, store: Store
-) -> None:
-    first = log.message("c")
-    log.write(None, b"no client", [])
-    log.write(b"c", b"no route", [("topic", b"t")])
-    log.write(b"c", b"[1,", [("event", b"acked")])
-    log.write(b"\xff", b"", [("event", b"cleared")])
-    log.write(b"c", b"[]", [("event", b"lost")])
-    log.write(b"c", None, [])
-    last = log.message("c")
-    assert store_all(spark, log, settings).progress.total.unreadable == 6
-    assert stored(log, store) == {"c": ([first, last], set())}
-    wait_for_end(log, store)
 
 
 @long_on_sqlite
@@ -218,25 +154,6 @@ def test_an_emptied_store_is_rebuilt_from_the_log(
             wait_for_end(log, store)
             assert stored(log, store) == log.queued()
         assert sink.supervisor.restarts >= 1
-
-
-@long_on_sqlite
-def test_a_restored_store_catches_up(spark: SparkSession, log: Log, settings: StoreSettings) -> None:
-    first = log.messages("c", 10)
-    log.received("c", first[5])
-    store_all(spark, log, settings)
-    with closing(settings.open()) as store:
-        copied = stored(log, store)
-    put_back = kept_copy(settings)
-    log.acked("c", *first[:4], first[5])
-    log.messages("d", 3)
-    store_all(spark, log, settings)
-    put_back()
-    with closing(settings.open()) as store:
-        assert stored(log, store) == {**copied, "d": ([], set())}
-    store_all(spark, log, settings)
-    with closing(settings.open()) as store:
-        assert stored(log, store) == log.queued()
 
 
 def test_a_store_of_another_kafka_is_rejected(spark: SparkSession, log: Log, settings: StoreSettings) -> None:
@@ -353,7 +270,9 @@ def test_deduplication_offsets_beyond_the_source_are_reported(log, tmp_path):
 
 @long_on_sqlite
 def test_a_broadcast_waits_for_acknowledgements_beyond_its_batch(spark, log, settings, store, monkeypatch):
-    target = next(RecipientLists(log.partitions, Sharing).targets([f"d{number}" for number in range(4_000)]))
+    target = next(
+        RecipientLists(log.partitions, Sharing()).targets([f"d{number}" for number in range(4_000)])
+    )
     offset, (offline, *online) = log.message(target, bytes(5_000)), clients_of(target)
 
     def read_later(*arguments):

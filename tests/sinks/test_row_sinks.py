@@ -1,35 +1,30 @@
 """The message and statistics sinks on a real Kafka: exactly-once across crashes."""
 
 import signal
-import time
 from collections import Counter
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
 
 import pytest
-from confluent_kafka import Producer
-from confluent_kafka.admin import AdminClient
-from confluent_kafka.cimpl import NewTopic
 from pyspark.sql import SparkSession
 
-from contracts import historical_record
-from contracts.historical_record import HistoricalRecord
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from sinks.historical import job as historical_job
 from sinks.historical.rows import HistoricalFormat
 from sinks.messages import job as messages_job
 from sinks.row_destination import RowDestination, RowSink
 from sinks.supervision import Supervisor
-from stores.historical import StatisticsStore
-from stores.messages import FoundMessage, MessageRange, MessageStore
+from sluicemq.contracts import historical_record
+from sluicemq.contracts.historical_record import HistoricalRecord
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.stores.historical import StatisticsStore
+from sluicemq.stores.messages import FoundMessage, MessageRange, MessageStore
 from tests.conftest import LiveKafka
 from tests.job_process import kill_jvm
-from tests.new_topics import await_leaders
+from tests.routing.broker import Broker
 from tests.sinks.process import sink_process, wait_until_started
 from tests.sinks.publishes import Publishes
-
-TIMEOUT = 150.0
+from tests.sluicemq.stores.servers import eventually
 
 
 def append_all(spark: SparkSession, sink: RowSink) -> Supervisor:
@@ -56,13 +51,6 @@ def check_all_once(store: MessageStore, publishes: Publishes) -> None:
         of_topic = store.find(MessageRange(topic, limit=100_000))
         assert [each.offset for each in of_topic] == list(range(1, len(of_topic) + 1))
         assert of_topic == sorted(of_topic, key=lambda each: each.kafka)
-
-
-def wait_for(holds: Callable[[], bool]) -> None:
-    until = time.monotonic() + TIMEOUT
-    while not holds():
-        assert time.monotonic() < until
-        time.sleep(0.05)  # no change notification, so poll
 
 
 @pytest.mark.integration
@@ -127,7 +115,7 @@ def test_a_kill_neither_loses_nor_duplicates_messages(publishes: Publishes, tmp_
         ) as process:
             wait_until_started(process)
             publishes.publish(500)
-            wait_for(lambda: bool(stored(store)))
+            eventually(lambda: bool(stored(store)))
             for _ in range(20):
                 publishes.publish(100)
             kill_jvm(process)  # batches follow one another without a pause, so it dies within one
@@ -136,7 +124,7 @@ def test_a_kill_neither_loses_nor_duplicates_messages(publishes: Publishes, tmp_
             "sinks.messages.job", arguments, tmp_path, {messages_job.URL_VARIABLE: url}
         ) as process:
             wait_until_started(process)
-            wait_for(lambda: len(stored(store)) >= len(publishes.written))
+            eventually(lambda: len(stored(store)) >= len(publishes.written))
             process.send_signal(signal.SIGTERM)
             assert process.wait(60) == 0
         check_all_once(store, publishes)
@@ -148,19 +136,17 @@ def test_a_kill_neither_loses_nor_duplicates_statistics(
     kafka: LiveKafka, unique: Callable[[str], str], tmp_path: Path
 ) -> None:
     topics, url = KafkaTopics(unique("t")), f"sqlite:///{tmp_path}/statistics.db"
-    admin = AdminClient({"bootstrap.servers": kafka.bootstrap, "log_level": 2})
-    admin.create_topics([NewTopic(topics.historical, 1, 1)])[topics.historical].result(60)
-    await_leaders(kafka.bootstrap, [KafkaTopic(topics.historical, 1)])
-    producer = Producer({"bootstrap.servers": kafka.bootstrap, "log_level": 2})
+    broker = Broker(kafka.bootstrap, topics)
+    broker.create(KafkaTopic(topics.historical, 1))
 
     def write(first: int, count: int) -> None:
         for at_ms in range(first, first + count):
             for node in ("gw1", "gw2"):
                 record = HistoricalRecord(node, at_ms, {"publishes": at_ms, "durable": 2 * at_ms})
                 key, value = historical_record.encode(record)
-                producer.produce(topics.historical, value, key)
-            producer.produce(topics.historical, b"{}", b"gw1")  # is skipped
-        assert producer.flush(60) == 0
+                broker.producer.produce(topics.historical, value, key)
+            broker.producer.produce(topics.historical, b"{}", b"gw1")  # is skipped
+        broker.flush()
 
     arguments = ["--kafka", kafka.bootstrap, "--topic-prefix", topics.prefix, "--interval-ms", "10"]
     environment = {historical_job.URL_VARIABLE: url}
@@ -172,13 +158,13 @@ def test_a_kill_neither_loses_nor_duplicates_statistics(
         with sink_process("sinks.historical.job", arguments, tmp_path, environment) as process:
             wait_until_started(process)
             write(1, 20)
-            wait_for(lambda: bool(values(store)))
+            eventually(lambda: bool(values(store)))
             write(21, 200)
             kill_jvm(process)
         write(221, 20)
         with sink_process("sinks.historical.job", arguments, tmp_path, environment) as process:
             wait_until_started(process)
-            wait_for(lambda: len(values(store)) >= 480)
+            eventually(lambda: len(values(store)) >= 480)
         assert values(store) == Counter((node, at_ms) for node in ("gw1", "gw2") for at_ms in range(1, 241))
         [last] = store.points("durable", 0, 1_000, 1_000, "gw1")
         assert last.value == 480

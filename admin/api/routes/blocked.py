@@ -1,5 +1,6 @@
 """Blocked and unauthorized clients."""
 
+from dataclasses import asdict
 from http import HTTPStatus
 
 from fastapi import APIRouter, Query
@@ -7,10 +8,10 @@ from pydantic import BaseModel, computed_field
 
 from admin.api.caller import AppServices, Operator, Viewer
 from admin.api.paging import Limit, Offset, Page, Search, page
-from contracts.wall_clock import epoch_ms
-from identity.block_list import Block, Subject
-from identity.errors import EntryNotFoundError
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.mount_points import split_client_id
+from sluicemq.identity.block_list import Block, Subject
+from sluicemq.identity.errors import EntryNotFoundError
 
 router = APIRouter(tags=["blocked and unauthorized clients"])
 
@@ -34,15 +35,7 @@ class BlockModel(BaseModel):
     @classmethod
     def of(cls, block: Block) -> BlockModel:
         """Convert a stored entry."""
-        return cls(
-            subject=block.subject,
-            value=block.value,
-            is_pattern=block.is_pattern,
-            reason=block.reason,
-            expires_at_ms=block.expires_at_ms,
-            mount_point=block.mount_point,
-            warnings=block.warnings(epoch_ms()),
-        )
+        return cls(**asdict(block), warnings=block.warnings(epoch_ms()))
 
     def block(self) -> Block:
         """Convert to the stored form."""

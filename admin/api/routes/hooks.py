@@ -10,9 +10,8 @@ from admin.api.dependencies import NeedsCluster
 from admin.api.unhooked import HIDDEN_TOPIC, SeesUnhooked
 from admin.clients.errors import ConflictError
 from admin.cluster.cluster import ObservedCluster
-from admin.cluster.states import ALIVE
-from contracts.hook_trial import HookCounts, TrialWanted
-from contracts.state_record import HOOKS_CHECK, HookState, RouterState
+from sluicemq.contracts.hook_trial import HookCounts, TrialWanted
+from sluicemq.contracts.state_record import HOOKS_CHECK, HookState, RouterState
 
 router = APIRouter(prefix="/hooks", tags=["cluster"])
 
@@ -48,6 +47,6 @@ def count_effects(_: Viewer, cluster: NeedsCluster) -> list[HookCounts]:
 
 def _active_router(cluster: ObservedCluster) -> RouterState:
     found = cluster.states.view.active_router()
-    if found is None or found[1].liveness != ALIVE:
+    if found is None:
         raise ConflictError("no router is running")
     return found[0]

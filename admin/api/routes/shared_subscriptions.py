@@ -15,7 +15,7 @@ from admin.api.problems import ProblemError
 from admin.api.services import Services
 from admin.cluster.cluster import ObservedCluster
 from admin.share_entities import Reconciliation, ShareEntities, ShareEntity
-from identity.errors import EntryNotFoundError
+from sluicemq.identity.errors import EntryNotFoundError
 
 router = APIRouter(prefix="/shared-subscriptions", tags=["shared subscriptions"])
 
@@ -98,7 +98,6 @@ def remove(
             raise EntryNotFoundError(f"no shared-subscription topic for {filter!r}")
 
 
-@router.post("/mend", name="mend", description="An alias of `POST /shared-subscriptions/reconcile`.")
 @router.post("/reconcile")
 def reconcile(_: Operator, services: AppServices, cluster: NeedsCluster) -> Reconciliation:
     """Create missing Kafka topics and store missing database entries. Nothing is deleted."""

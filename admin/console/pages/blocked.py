@@ -8,12 +8,11 @@ from nicegui import ui
 from admin.console.calls import ApiError
 from admin.console.dialogs import confirm, confirm_removal, form_dialog
 from admin.console.fields import choice_field, text_field
-from admin.console.listing import Action, Cell, Column, Listing, Row, paged
+from admin.console.listing import Action, Cell, Column, Listing, Row, expiry_cell, paged, time_cell
 from admin.console.shell import console_page
 from admin.console.view import View
-from admin.console.widgets import page_head
-from admin.formatting import ago, counted, timestamp
-from contracts.wall_clock import epoch_ms
+from admin.console.widgets import page_head, primary_button
+from admin.formatting import counted
 from sluicemq.formats.mount_points import split_client_id
 
 SUBJECTS = {"client-id": "Client ID", "username": "User name", "address": "Address"}
@@ -79,8 +78,6 @@ async def blocked(view: View) -> None:
         "Clients rejected by client ID, user name or address, regardless of their credentials.",
     )
 
-    listing: Listing
-
     def unblock(row: Row) -> None:
         confirm_removal(
             view,
@@ -98,9 +95,7 @@ async def blocked(view: View) -> None:
 
     if view.may_change:
         with buttons:
-            ui.button("Block a client", on_click=lambda: block_dialog(view, "client-id", "", listing)).props(
-                "unelevated no-caps text-color=on-accent"
-            )
+            primary_button("Block a client", lambda: block_dialog(view, "client-id", "", listing))
     listing = Listing(
         view,
         "blocked",
@@ -115,7 +110,7 @@ async def blocked(view: View) -> None:
             Column("Match on", lambda row: SUBJECTS[row["subject"]]),
             Column("Applies to", _scope),
             Column("Reason", lambda row: row["reason"]),
-            Column("Expires", _until),
+            Column("Expires", lambda row: expiry_cell(row["expires_at_ms"])),
         ),
         (Action("Unblock", unblock),) if view.may_change else (),
         empty="No blocked clients.",
@@ -130,20 +125,10 @@ def _scope(row: Row) -> str:
     return f"The tenant {row['mount_point']}" if row["mount_point"] else _SCOPES["outside"]
 
 
-def _until(row: Row) -> Cell:
-    ends = row["expires_at_ms"]
-    now_ms = epoch_ms()
-    if ends is None:
-        return Cell("never")
-    return Cell("expired", tone="quiet") if ends <= now_ms else Cell(ago(ends, now_ms), hint=timestamp(ends))
-
-
 @console_page("/unauthorized", "Unauthorized clients")
 async def unauthorized(view: View) -> None:
     """List recently rejected clients."""
     buttons = page_head("Unauthorized clients", "Clients rejected in the last three days, newest first.")
-
-    listing: Listing
 
     async def forget(row: Row) -> None:
         with view.showing_errors():
@@ -173,10 +158,7 @@ async def unauthorized(view: View) -> None:
             Column("User name", lambda row: row["username"] or ""),
             Column("Address", lambda row: row["address"]),
             Column("Reason", lambda row: row["reason"]),
-            Column(
-                "Last attempt",
-                lambda row: Cell(ago(row["at_ms"], epoch_ms()), hint=timestamp(row["at_ms"])),
-            ),
+            Column("Last attempt", lambda row: time_cell(row["at_ms"])),
             Column("Attempts", lambda row: f"{row['attempts']:,}", number=True),
         ),
         (Action("Block", block, danger=True), Action("Forget", forget)) if view.may_change else (),

@@ -13,8 +13,8 @@ from admin.console.pages.client_subscriptions import ClientSubscriptions
 from admin.console.pages.clients import STATES
 from admin.console.shell import console_page
 from admin.console.view import View
-from admin.console.widgets import facts, heading, link, page_head
-from admin.formatting import counted, duration, timestamp
+from admin.console.widgets import card, facts, link, page_head
+from admin.formatting import counted, exact_duration, timestamp
 
 REFRESH_SECONDS = 5.0
 _STORED_PROVIDERS = ("basic", "scram", "x509")
@@ -33,13 +33,11 @@ async def client(view: View) -> None:
     async def refresh() -> None:
         with view.showing_errors():
             found = await view.calls.get("/client", client_id=client_id)
-            content.clear()
-            with content:
+            with content.clear():
                 _show(view, found)
             if view.may_change and offered != [found["is_connected"]]:
                 offered[:] = [found["is_connected"]]
-                buttons.clear()
-                with buttons:
+                with buttons.clear():
                     _show_actions(view, found, refresh)
 
     await refresh()
@@ -80,11 +78,9 @@ def _show(view: View, found: dict[str, Any]) -> None:
             if view.may_change:
                 link("Trace this client", f"/trace?client={name}")
     with ui.element("div").classes("grid"):
-        with ui.element("section").classes("card"):
-            heading(2, "Connection")
+        with card("Connection"):
             facts(_connection(found))
-        with ui.element("section").classes("card"):
-            heading(2, "Session")
+        with card("Session"):
             facts(_session(found))
 
 
@@ -97,7 +93,7 @@ def _connection(found: dict[str, Any]) -> list[tuple[str, Cell | str]]:
         ("Credentials", _credentials(found["credentials"])),
         ("Verified name", found["subject"] or ""),
         ("Protocol", f"MQTT {found['protocol_name']}"),
-        ("Keep alive", duration(found["keep_alive"]) if found["keep_alive"] else "off"),
+        ("Keep alive", exact_duration(found["keep_alive"]) if found["keep_alive"] else "off"),
         ("Connected", timestamp(found["connected_at_ms"])),
         ("Disconnected", "" if found["is_connected"] else timestamp(found["disconnected_at_ms"])),
     ]
@@ -117,7 +113,7 @@ def _session(found: dict[str, Any]) -> list[tuple[str, Cell | str]]:
     if expiry is None:
         kept = "never"
     elif expiry:
-        kept = f"{duration(expiry)} after disconnect"
+        kept = f"{exact_duration(expiry)} after disconnect"
     else:
         kept = "on disconnect"
     content: list[tuple[str, Cell | str]] = [
@@ -142,7 +138,7 @@ def _session(found: dict[str, Any]) -> list[tuple[str, Cell | str]]:
         content.append(("Kafka topic", Cell(messages["kafka_topic"], mono=True)))
     will = found["will"]
     if will:
-        after = f", delayed by {duration(will['delay_seconds'])}" if will["delay_seconds"] else ""
+        after = f", delayed by {exact_duration(will['delay_seconds'])}" if will["delay_seconds"] else ""
         size = counted(will["payload_size"], "byte")
         content.append(("Will", Cell(will["topic"], mono=True, note=f"QoS {will['qos']}, {size}{after}")))
     return content

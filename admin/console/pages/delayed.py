@@ -9,7 +9,7 @@ from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import page_head
 from admin.formatting import duration, size, timestamp
-from contracts.wall_clock import epoch_ms
+from sluicemq.contracts.wall_clock import epoch_ms
 
 REFRESH_SECONDS = 5.0
 
@@ -18,7 +18,6 @@ REFRESH_SECONDS = 5.0
 async def delayed(view: View) -> None:
     """List delayed messages, soonest first."""
     page_head("Delayed messages", "Messages sent to $delayed/SECONDS/TOPIC wait here until they are due.")
-    listing: Listing
 
     def cancel(row: Row) -> None:
         confirm_removal(

@@ -12,8 +12,8 @@ from admin.console.shell import console_page
 from admin.console.view import View, sentence
 from admin.console.widgets import heading, notice, page_head
 from admin.formatting import listed
-from identity.roles import UserRole
-from identity.settings import ENVIRONMENT
+from sluicemq.identity.roles import UserRole
+from sluicemq.identity.settings import ENVIRONMENT
 
 
 @console_page("/providers", "Authentication")
@@ -28,8 +28,7 @@ async def providers(view: View) -> None:
     async def refresh() -> None:
         with view.showing_errors():
             found = await view.calls.get("/authentication")
-            content.clear()
-            with content:
+            with content.clear():
                 await _Order(view, found, refresh).show()
 
     await refresh()

@@ -10,9 +10,9 @@ from admin.console.listing import Action, Cell, Column, Listing, Row, unpaged
 from admin.console.pages.overview import router_state
 from admin.console.shell import console_page
 from admin.console.view import View, sentence
-from admin.console.widgets import facts, heading, notice, page_head
+from admin.console.widgets import card, facts, notice, page_head
 from admin.formatting import ago, counted, duration, listed, timestamp
-from contracts.wall_clock import epoch_ms
+from sluicemq.contracts.wall_clock import epoch_ms
 
 REFRESH_SECONDS = 5.0
 
@@ -28,8 +28,7 @@ async def router(view: View) -> None:
         await routers.refresh()
         with view.showing_errors():
             found = await view.calls.get("/router")
-            content.clear()
-            with content:
+            with content.clear():
                 _show_router(found)
 
     await refresh()
@@ -52,7 +51,7 @@ def _routers(view: View) -> Listing:
         "routers",
         unpaged(view, "/routers", "router_id"),
         (
-            Column("Router", lambda row: row["router_id"] or "unnamed"),
+            Column("Router", lambda row: row["router_id"]),
             Column("State", _instance_state),
             Column("Takeovers", lambda row: f"{row['takeovers']:,}", number=True),
             Column("Version", lambda row: row["version"]),
@@ -66,7 +65,7 @@ def _routers(view: View) -> Listing:
 
 
 def _is_retired(row: Row) -> bool:
-    return bool(row["router_id"]) and row["state"] in ("silent", "stopped", "failed")
+    return row["state"] in ("silent", "stopped", "failed")
 
 
 def _instance_state(row: Row) -> Cell:
@@ -84,8 +83,7 @@ def _show_router(found: dict[str, Any]) -> None:
     if found["last_failure"]:
         notice(f"Last failure: {found['last_failure']}", "warn")
     with ui.element("div").classes("grid"):
-        with ui.element("section").classes("card"):
-            heading(2, "Query")
+        with card("Query"):
             facts(
                 [
                     ("State", Cell(state, tone=tone, note=_last_report(found))),
@@ -102,8 +100,7 @@ def _show_router(found: dict[str, Any]) -> None:
                     ("Missing Kafka topics", listed([str(topic) for topic in found["missing"]])),
                 ]
             )
-        with ui.element("section").classes("card"):
-            heading(2, "Route table")
+        with card("Route table"):
             ui.label("The router's offset in each partition of the subscription log.").classes("soft")
             facts(
                 [

@@ -9,11 +9,11 @@ from admin.console.fields import number_field, text_field
 from admin.console.listing import Action, Cell, Column, Listing, Row, paged
 from admin.console.shell import console_page
 from admin.console.view import View
-from admin.console.widgets import heading, page_head
+from admin.console.widgets import heading, page_head, primary_button
 from admin.formatting import counted
+from admin.share_entities import DEFAULT_PARTITIONS
 from sluicemq.formats.topics import SHARE_PREFIX
 
-_DEFAULT_PARTITIONS = 4
 _REFRESH_SECONDS = 5.0
 
 
@@ -24,7 +24,6 @@ async def shared_subscriptions(view: View) -> None:
         "Shared subscriptions",
         "Persistent applications need a Kafka topic for each shared filter. Devices do not.",
     )
-    listing: Listing
     heading(2, "Groups")
     groups = Listing(
         view,
@@ -50,7 +49,7 @@ async def shared_subscriptions(view: View) -> None:
             form["filter"] = text_field("Filter", required=True, mono=True, hint="Without $share/<group>/")
             form["partitions"] = number_field(
                 "Partitions",
-                _DEFAULT_PARTITIONS,
+                DEFAULT_PARTITIONS,
                 low=1,
                 hint="Limits a group's parallel consumers",
             )
@@ -91,9 +90,7 @@ async def shared_subscriptions(view: View) -> None:
     if view.may_change:
         with buttons:
             ui.button("Reconcile", on_click=reconcile).props("outline no-caps")
-            ui.button("New shared subscription", on_click=add).props(
-                "unelevated no-caps text-color=on-accent"
-            )
+            primary_button("New shared subscription", add)
     listing = Listing(
         view,
         "shared subscriptions",

@@ -9,7 +9,6 @@ import logging
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Protocol
 
 from edge.gateway.access.admitted import Admitted
 from edge.gateway.access.authenticator import Authenticator
@@ -18,55 +17,18 @@ from edge.gateway.access.identities import Identity
 from edge.gateway.connections.connection import Connection
 from edge.gateway.threads import to_daemon_thread
 from edge.mqtt.reason_codes import ReasonCode
-from identity.block_list import Block, BlockList
-from identity.credentials import Credentials
-from identity.database import Group
-from identity.errors import IdentityError
-from identity.mount_points import MountPoints
+from sluicemq.identity.block_list import BlockList
+from sluicemq.identity.blocked import BlockedClients
+from sluicemq.identity.credentials import Credentials
+from sluicemq.identity.database import Database, Group
+from sluicemq.identity.errors import IdentityError
+from sluicemq.identity.mount_points import MountPoints
+from sluicemq.identity.stored_credentials import StoredCredentials
 
 log = logging.getLogger(__name__)
 
 PERIOD = 1.0
 """Seconds between polls."""
-
-
-class Revisions(Protocol):
-    """Implemented by `identity.database.Database`."""
-
-    def revisions(self) -> dict[Group, int]:
-        """The revision of each group."""
-        ...
-
-
-class CredentialsById(Protocol):
-    """Implemented by `identity.stored_credentials.StoredCredentials`."""
-
-    def by_ids(self, ids: Iterable[int]) -> dict[int, Credentials]:
-        """The credentials with these ids that still exist."""
-        ...
-
-    def mount_points(self) -> list[str]:
-        """Those that any credentials have."""
-        ...
-
-
-class Blocks(Protocol):
-    """Implemented by `identity.blocked.BlockedClients`."""
-
-    def list(self) -> list[Block]:
-        """All blocks."""
-        ...
-
-
-@dataclass(frozen=True)
-class Sources:
-    """The database."""
-
-    revisions: Revisions
-    credentials: CredentialsById
-    blocks: Blocks
-    chains: Chains | None = None
-    """None if the providers are fixed."""
 
 
 @dataclass(frozen=True)
@@ -90,13 +52,15 @@ class IdentityWatcher:
     """Polls in a thread and applies changes in the event loop."""
 
     def __init__(
-        self, sources: Sources, admitted: Admitted, authenticator: Authenticator, period: float = PERIOD
+        self, database: Database, chains: Chains | None, admitted: Admitted, authenticator: Authenticator
     ) -> None:
-        """Create it in the event loop."""
-        self._sources = sources
+        """Create it in the event loop. `chains` is None if the providers are fixed."""
+        self._database = database
+        self._credentials = StoredCredentials(database)
+        self._blocks = BlockedClients(database)
+        self._chains = chains
         self._admitted = admitted
         self._authenticator = authenticator
-        self._period = period
         self._known: dict[Group, int] = {}
         self._is_unavailable = False
         self._timer: asyncio.TimerHandle | None = None
@@ -111,7 +75,7 @@ class IdentityWatcher:
             DatabaseUnavailableError: The database does not answer.
         """
         self._take(await to_daemon_thread(partial(self._ask, {}, set(), [])), set(), set())
-        self._timer = self._loop.call_later(self._period, self._schedule_poll)
+        self._timer = self._loop.call_later(PERIOD, self._schedule_poll)
 
     async def stop(self) -> None:
         """Stop polling."""
@@ -151,33 +115,32 @@ class IdentityWatcher:
             log.error("Polling the identity database failed", exc_info=error)
             self._admitted.needs_recheck = True
         if not self._is_stopped:
-            self._timer = self._loop.call_later(self._period, self._schedule_poll)
+            self._timer = self._loop.call_later(PERIOD, self._schedule_poll)
 
     def _ask(
         self, known: Mapping[Group, int], ids: Iterable[int], present: Sequence[tuple[Connection, Identity]]
     ) -> _Found:
         # Runs in a thread. Revisions come first, so that the data is at least as new as they are.
-        revisions = self._sources.revisions.revisions()
+        revisions = self._database.revisions()
         credentials = blocked = mount_points = None
         ended: set[Connection] = set()
         if revisions[Group.CREDENTIALS] != known.get(Group.CREDENTIALS):
-            credentials = self._sources.credentials.by_ids(ids)
-            mount_points = MountPoints(self._sources.credentials.mount_points())
+            credentials = self._credentials.by_ids(ids)
+            mount_points = MountPoints(self._credentials.mount_points())
         if revisions[Group.BLOCKED] != known.get(Group.BLOCKED):
-            blocked = BlockList(self._sources.blocks.list())
+            blocked = BlockList(self._blocks.list())
             ended = {connection for connection, who in present if who.block(blocked)}
-        chains = self._sources.chains
         rebuilt = None
-        if chains is not None and revisions[Group.AUTHENTICATION] != known.get(Group.AUTHENTICATION):
-            rebuilt = chains.rebuild()
+        if self._chains is not None and revisions[Group.AUTHENTICATION] != known.get(Group.AUTHENTICATION):
+            rebuilt = self._chains.rebuild()
         return _Found(revisions, credentials, blocked, ended, rebuilt, mount_points)
 
     def _take(self, found: _Found, asked: set[int], seen: set[Connection]) -> None:
         if self._known != found.revisions:
             self._authenticator.revision += 1
         self._known = dict(found.revisions)
-        if found.rebuilt is not None and self._sources.chains is not None:
-            self._sources.chains.taken(found.rebuilt)
+        if found.rebuilt is not None and self._chains is not None:
+            self._chains.taken(found.rebuilt)
             if found.rebuilt.chain is not None:
                 self._authenticator.replace(found.rebuilt.chain)
         if found.blocked is not None:

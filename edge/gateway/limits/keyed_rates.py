@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 from weakref import WeakValueDictionary
 
-from configuration.rates import Window
 from edge.gateway.limits.rate import Rate
+from sluicemq.configuration.rates import Window
 
 
 class KeyedRates:
@@ -17,9 +17,6 @@ class KeyedRates:
         self._recent: set[Rate] = set()
         self._older: set[Rate] = set()
         self._turn_at = float("-inf")
-
-    def __len__(self) -> int:
-        return len(self._rates)
 
     def of(self, key: str, now: float) -> Rate:
         """A key's rate. It is kept at least while the caller references it."""

@@ -1,17 +1,17 @@
 """The cluster's time at a remote edge, whose own wall clock may be wrong.
 
-It corrects `contracts.wall_clock`, and dates the uplink's records and the CONNECTs that arrive late (I7).
+It corrects `sluicemq.contracts.wall_clock`, and dates the uplink's records and the CONNECTs that arrive late (I7).
 """
 
 import asyncio
 import logging
 import time
 
-from contracts import wall_clock
-from contracts.link.leases import ClusterInfo, DescribeCluster
-from contracts.link.port import Link
 from edge.gateway.link.replies import ask
-from sluicemq.kafka.timeouts import RoundTrip
+from sluicemq.contracts import wall_clock
+from sluicemq.contracts.link.leases import ClusterInfo, DescribeCluster
+from sluicemq.contracts.link.port import Link
+from sluicemq.kafka_config.timeouts import RoundTrip
 
 log = logging.getLogger(__name__)
 
@@ -71,13 +71,13 @@ class ClusterClock:
                 self._due_at = asked_at
             if answer.cancelled():
                 return
-            if now_ms := answer.result().now_ms:
-                offset = now_ms / 1_000 - asked_at  # too large by up to `waited`
-                has_better = is_slow and self._offset is not None and 0 <= offset - self._offset <= waited
-                if waited <= prompt and not has_better:
-                    self._offset = offset
-                if waited <= prompt or not self._has_answer:  # a late answer is better than none
-                    self._correct(now_ms, min(waited, prompt))
+            now_ms = answer.result().now_ms
+            offset = now_ms / 1_000 - asked_at  # too large by up to `waited`
+            has_better = is_slow and self._offset is not None and 0 <= offset - self._offset <= waited
+            if waited <= prompt and not has_better:
+                self._offset = offset
+            if waited <= prompt or not self._has_answer:  # a late answer is better than none
+                self._correct(now_ms, min(waited, prompt))
             self._has_answer = True
 
         answer = ask(link, DescribeCluster())

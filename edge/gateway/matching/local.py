@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from types import MappingProxyType
 
-from contracts import session_event
-from contracts.routed_record import includes
-from contracts.shared_record import is_group
+from sluicemq.contracts import session_event
+from sluicemq.contracts.routed_record import includes
+from sluicemq.contracts.shared_record import is_group
 from sluicemq.formats.topics import Shape, candidate_keys, shape_of
 
 _NOBODY: Mapping[object, Subscription]
@@ -73,10 +73,7 @@ class Subscription:
 
     def is_newer_than(self, partition: int, offset: int) -> bool:
         """Whether the message at this position in `tbmq.msg.all` predates the subscription."""
-        floors = self.floors
-        if partition < len(floors):  # saves a call for each delivery
-            return offset <= floors[partition]
-        return includes(floors, partition, offset)
+        return includes(self.floors, partition, offset)
 
 
 FindSubscriptions = Callable[[str | None, str], Mapping[str, Subscription]]

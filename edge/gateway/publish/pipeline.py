@@ -1,19 +1,19 @@
 """The facade of the publish path."""
 
-from typing import Protocol
+from collections.abc import Callable
 
-from contracts.link.port import Link, Result
-from contracts.link.publishing import ProbeAnswered, ProbeSent, SendProbe
-from contracts.probe_record import ProbeAnswer
-from contracts.session_event import ExchangeReleased
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.context import EdgeContext
 from edge.gateway.publish.admission import Admission
 from edge.gateway.publish.ingress import Ingress
 from edge.gateway.tracing.tracing import Tracing
-from telemetry.disk_reserve import DiskReserve
-from telemetry.stall_watchdog import StallWatchdog
+from sluicemq.contracts.link.port import Link, Result
+from sluicemq.contracts.link.publishing import ProbeAnswered, ProbeSent, SendProbe
+from sluicemq.contracts.probe_record import ProbeAnswer
+from sluicemq.contracts.session_event import ExchangesChanged
+from sluicemq.telemetry.disk_reserve import DiskReserve
+from sluicemq.telemetry.stall_watchdog import StallWatchdog
 
 
 class Probes:
@@ -44,20 +44,13 @@ class Probes:
             self.request()
 
 
-class SeenOffsets(Protocol):
-    """The offsets of `tbmq.msg.all` after which new subscriptions start."""
-
-    def published(self, partition: int, offset: int) -> None:
-        """Note an offset that exists."""
-
-
 class PublishPipeline:
     """A PUBLISH enters at `admission.publish` and a PUBREL at `release`."""
 
     def __init__(
         self,
         context: EdgeContext,
-        offsets: SeenOffsets,
+        on_durable: Callable[[int, int], None],
         tracing: Tracing,
         session_events: SessionEvents,
         watchdog: StallWatchdog,
@@ -67,7 +60,7 @@ class PublishPipeline:
         self._session_events = session_events
         self._spool = context.spool
         self.probes = Probes(context.link)
-        self.ingress = Ingress(context, tracing, watchdog, offsets.published, self.probes.request)
+        self.ingress = Ingress(context, tracing, watchdog, on_durable, self.probes.request)
         self.admission = Admission(
             self.ingress,
             context.counters,
@@ -100,4 +93,5 @@ class PublishPipeline:
             connection.held_bytes += 1  # so that the client's next connection waits for it, as for a publish
             self._spool.exchanges.release(client_id, packet_id, spooled)
         else:
-            self._session_events.send(client_id, ExchangeReleased(connection.id, packet_id), logged)
+            released = ExchangesChanged(connection.id, released=(packet_id,))
+            self._session_events.send(client_id, released, logged)

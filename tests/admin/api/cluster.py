@@ -15,18 +15,19 @@ from admin.clients.retained import Place
 from admin.clients.sessions import ApplicationProgress
 from admin.clients.topic_watch import TopicWatch
 from admin.clients.view import ClusterView
-from contracts import (
-    command_answer,
+from coordinator.sessions.effects import Answer, Disconnect, Effect, Reply, Store, Subscribe, Unsubscribe
+from coordinator.sessions.ownership import Ownership
+from sluicemq.contracts import (
     delayed_record,
     publish_record,
     retained_record,
     session_record,
     subscription_record,
 )
-from contracts.command_answer import DONE, CommandAnswer
-from contracts.publish_record import PublishRecord
-from contracts.retained_record import RetainedRecord
-from contracts.session_event import (
+from sluicemq.contracts.command_answer import DONE, CommandAnswer
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.session_event import (
     DEVICE,
     HAND_OVER,
     ChangeWanted,
@@ -36,11 +37,9 @@ from contracts.session_event import (
     SessionEvent,
     Subscription,
 )
-from contracts.session_subscriptions import record_of
-from contracts.subscription_record import DEVICE_KIND, NODE_KIND
-from coordinator.sessions.effects import Answer, Disconnect, Effect, Reply, Store, Subscribe, Unsubscribe
-from coordinator.sessions.ownership import Ownership
-from kafkaio import Message
+from sluicemq.contracts.session_subscriptions import record_of
+from sluicemq.contracts.subscription_record import DEVICE_KIND, NODE_KIND
+from sluicemq.kafka_io import Message
 
 BOOT = "b"
 
@@ -74,8 +73,6 @@ class FakeCluster:
     is_silent: bool = False
     """Whether commands time out."""
     now_ms: int = 1_764_410_000_000
-    moved: int = 0
-    """The number of commands that find the client reconnecting."""
     device: DeviceMessages = DeviceMessages(12, 1, 4)  # noqa: RUF009  # it is frozen
     _offsets: itertools.count[int] = field(default_factory=lambda: itertools.count(1))
     _payloads: dict[int, PublishRecord] = field(default_factory=dict)
@@ -141,7 +138,7 @@ class FakeCluster:
         key = delayed_record.encode_key(topic, id)
         self.view.delayed.take(0, key, b"", [*headers, delayed_record.due_header(due_at_ms)])
 
-    # admin.clients.commands.CommandSender
+    # admin.clients.commands.Commands
 
     def send(
         self,
@@ -153,9 +150,6 @@ class FakeCluster:
         self.commands.append((action, client_id))
         if self.is_silent:
             raise ClusterTimeoutError("no gateway has answered within 0 s: see that gateways run")
-        if self.moved:
-            self.moved -= 1
-            return CommandAnswer("k", command_answer.MOVED)
         event = CommandGiven("k", action, tuple(subscriptions), tuple(filters))
         answers = self._apply(client_id, event)
         assert len(answers) == 1
@@ -168,7 +162,7 @@ class FakeCluster:
     def newest_publishes(self) -> tuple[int, ...]:
         return (41, 42)
 
-    # admin.clients.publishing.MessagePublisher
+    # admin.clients.publishing.Publisher
 
     def publish(self, record: PublishRecord) -> int:
         self.messages.append(record)
@@ -182,7 +176,7 @@ class FakeCluster:
             if not self.is_silent:
                 self.view.delayed.take(partition, key, None, [delayed_record.CANCELLED])
 
-    # admin.clients.payloads.PayloadReader
+    # admin.clients.payloads.Payloads
 
     def read(self, topic: str, place: Place) -> PublishRecord:
         record = self._payloads[place.offset]
@@ -193,7 +187,7 @@ class FakeCluster:
     def previews(self, places):
         return {place: preview(self._payloads[place.offset].payload, place.size) for place in places}
 
-    # admin.clients.queued.QueueCounter
+    # admin.clients.queued.QueuedMessages
 
     def of_device(self, _client_id: str) -> DeviceMessages:
         return self.device

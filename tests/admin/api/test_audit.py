@@ -8,12 +8,11 @@ from unittest.mock import Mock
 import pytest
 
 from admin.api.caller import CSRF_HEADER
-from contracts import drain_record
-from identity.audit import AuditTrail
-from identity.dump import dump_rows
-from identity.models import AuditRow
-from identity.roles import UserRole
-from tests.admin.api.changing_requests import ALIASES, EXAMPLES, SECRET, kafka_writes, operations
+from sluicemq.contracts import drain_record
+from sluicemq.identity.audit import AuditTrail
+from sluicemq.identity.dump import dump_rows
+from sluicemq.identity.roles import UserRole
+from tests.admin.api.changing_requests import EXAMPLES, SECRET, kafka_writes, operations
 from tests.admin.api.conftest import PASSWORD
 from tests.admin.cluster.fakes import COORDINATOR, GATEWAY
 
@@ -65,7 +64,7 @@ def test_every_route_records_its_change_and_makes_none_in_a_dry_run(
         return list(dump_rows(services.database)), [len(request) for request in sent]
 
     routes = {route for route in operations(admin.app) if not route.startswith("GET")}
-    assert routes - ALIASES == {example.route for example in EXAMPLES}
+    assert routes == {example.route for example in EXAMPLES}
     for example in EXAMPLES:
         before, count = state(), services.audit.count()
         dry = example.send(admin, dry_run=True)
@@ -116,17 +115,6 @@ def test_only_the_secret_parts_of_urls_are_removed(services):
     }
     services.audit.record("ann", "cli", "host", "blocked add", {"reasons": list(kept)})
     assert [entry.details["reasons"] for entry in services.audit.entries()] == [list(kept.values())]
-
-
-def test_an_entry_of_an_earlier_release_is_listed_and_found(admin, services):
-    action, details = "DELETE /nodes/{node}/drain", {"node": "gw3", "summary": "a query parameter"}
-    with services.database.writing() as session:
-        origin = {"user_name": "ann", "source": "api", "address": ""}
-        session.add(
-            AuditRow(id="0", at=0, expires_at=2**62, action=action, details=json.dumps(details), **origin)
-        )
-    [found] = trail(admin, search=action)["items"]
-    assert (found["action"], found["summary"], found["details"]) == (action, action, details)
 
 
 def test_entries_expire_after_their_writers_retention(services, monkeypatch):

@@ -10,8 +10,8 @@ from admin.api.problems import MEDIA_TYPE
 from admin.api.services import Services
 from admin.clients.follower import LOADING, UNREACHABLE, ViewStatus
 from admin.clients.queued import DeviceMessages
-from contracts.session_event import APPLICATION, NEVER, Subscription
-from contracts.will_record import Will
+from sluicemq.contracts.session_event import APPLICATION, NEVER, Subscription
+from sluicemq.contracts.will_record import Will
 from tests.admin.api.cluster import FakeCluster
 
 pytestmark = pytest.mark.integration
@@ -223,14 +223,6 @@ def test_share_groups(admin: TestClient, some: FakeCluster) -> None:
 
     assert groups(search="JOBS") == [("$queue", "jobs", 1, 1), ("w", "jobs", 3, 3), ("w", "jobs/+", 1, 1)]
     assert [group[:2] for group in groups(offset=1, limit=2)] == [("g", "b/#"), ("w", "jobs")]
-
-
-def test_commands_retry_for_a_reconnecting_client(admin: TestClient, some: FakeCluster) -> None:
-    some.moved = 2
-    given = {"filter": "a"}
-    answer = admin.put("/client/subscriptions", params={"client_id": "dev-1"}, json=given)
-    assert answer.status_code == 200
-    assert len(some.commands) == 3
 
 
 def test_command_timeout(admin: TestClient, some: FakeCluster) -> None:

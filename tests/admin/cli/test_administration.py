@@ -13,7 +13,10 @@ import pytest
 from admin.cli.administration import LISTENING, administration
 from admin.errors import UsageError
 from admin.stack.ports import free_ports
-from tests.telemetry.scraping import Scrape
+from sluicemq.stores import StoreVersionError
+from sluicemq.stores.schemas import SESSIONS
+from tests.admin.upgrade.old_databases import old_database
+from tests.sluicemq.telemetry.scraping import Scrape
 
 pytestmark = pytest.mark.integration
 
@@ -28,14 +31,13 @@ def test_it_serves_until_stopped(environment: dict[str, str]) -> None:
     """Routes that do not need Kafka work while it is unreachable."""
     metrics = f"127.0.0.1:{free_ports(1)[0]}"
     command = [
-        sys.executable, "-m", "admin", "admin", "--listen", "127.0.0.1:0", "--kafka", "127.0.0.1:1",
+        sys.executable, "-m", "sluicemq", "admin", "--listen", "127.0.0.1:0", "--kafka", "127.0.0.1:1",
         "--listen-metrics", metrics,
     ]  # fmt: skip
     with subprocess.Popen(
         command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
     ) as process:
         try:
-            assert process.stdout is not None
             mark, _, where = process.stdout.readline().partition(" ")
             assert mark == LISTENING
             url = json.loads(where)["http"]
@@ -62,7 +64,7 @@ def test_it_serves_until_stopped(environment: dict[str, str]) -> None:
 
 @pytest.mark.long
 def test_an_invalid_listen_address_is_rejected(environment: dict[str, str]) -> None:
-    command = [sys.executable, "-m", "admin", "admin", "--listen", "here"]
+    command = [sys.executable, "-m", "sluicemq", "admin", "--listen", "here"]
     ended = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=120, check=False)
     assert ended.returncode == 2
     assert "HOST:PORT" in ended.stderr
@@ -74,3 +76,10 @@ def test_an_invalid_listen_address_is_rejected(environment: dict[str, str]) -> N
 def test_invalid_cluster_options_are_rejected(tmp_path: Path, given: dict[str, str], says: str) -> None:
     with pytest.raises(UsageError, match=says):
         administration(f"sqlite:///{tmp_path}/identity.db", "127.0.0.1:0", "127.0.0.1:1", **given)
+
+
+def test_a_store_of_an_earlier_release_is_not_taken_for_an_outage(tmp_path: Path) -> None:
+    with old_database(store := f"sqlite:///{tmp_path}/store.db", SESSIONS, "0004"):
+        pass
+    with pytest.raises(StoreVersionError, match="cluster upgrade --stores-only --store"):
+        administration(f"sqlite:///{tmp_path}/identity.db", "127.0.0.1:0", "127.0.0.1:1", store=store)

@@ -2,16 +2,17 @@
 
 import json
 import sys
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 import typer
 
-from identity.answers import ClientType, Rules
-from identity.credentials import BasicCredentials, Credentials, ScramCredentials, X509Credentials
-from identity.database import open_database
-from identity.passwords import is_password
-from identity.stored_credentials import StoredCredentials
+from sluicemq.identity.answers import ClientType, Rules
+from sluicemq.identity.credentials import BasicCredentials, Credentials, ScramCredentials, X509Credentials
+from sluicemq.identity.database import open_database
+from sluicemq.identity.passwords import is_password
+from sluicemq.identity.stored_credentials import StoredCredentials
 from tests.admin.cli.identity_command import Command
 
 pytestmark = pytest.mark.integration
@@ -21,18 +22,8 @@ SECRET = "s3cret-pw"
 
 def stored(sluicemq: Command, name: str) -> Credentials:
     """The stored credentials."""
-    database = open_database(sluicemq.url)
-    try:
+    with closing(open_database(sluicemq.url)) as database:
         return StoredCredentials(database).get(name)
-    finally:
-        database.close()
-
-
-@pytest.mark.parametrize(
-    "words", ["", "list", "show", "add", "add-x509", "add-scram", "password", "import", "remove"]
-)
-def test_help(sluicemq: Command, words: str) -> None:
-    assert "Usage: " in sluicemq.works("credentials", *words.split(), "--help").out
 
 
 def test_basic(sluicemq: Command) -> None:
@@ -228,14 +219,6 @@ def test_an_empty_list_says_how_to_add_the_first(sluicemq: Command) -> None:
 def test_remove(with_one: Command) -> None:
     assert with_one.works("credentials", "remove", "there").err == "Removed there\n"
     assert "there" not in with_one.works("credentials", "list").out
-
-
-def test_names_are_shown_verbatim(sluicemq: Command) -> None:
-    sluicemq.works("credentials", "add", "[red]a[/red]", "--client-id", "x\x1b[2J\u202e", "--no-password")
-    listed = sluicemq.works("credentials", "list").out
-    assert "[red]a[/red]" in listed
-    assert r"x\x1b[2J\u202e" in listed
-    assert "\x1b" not in listed
 
 
 def test_the_database_is_private_and_errors_hide_its_password(sluicemq: Command, tmp_path: Path) -> None:

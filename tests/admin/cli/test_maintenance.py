@@ -9,8 +9,8 @@ import pytest
 from admin.kafka_topics import topic_administration
 from edge.mqtt.packets import Connect, Will
 from edge.mqtt.protocol import ProtocolVersion
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
 from tests.live.device import V5, device
 from tests.live.peers import Peer, eventually
 from tests.live.raw import drain_uplink, raw_connection
@@ -93,13 +93,6 @@ async def test_a_drain_sends_clients_elsewhere_at_its_pace(start, nodes, cluster
     assert "accepts clients" in (await nodes("drain drained --cancel")).err
     assert not readiness()
     assert await connack_code(address) == 0
-
-
-async def test_a_drain_before_a_stop_ends_when_the_clients_have_left(start):
-    node, address = await start("gw1")
-    async with raw_connection(address, V5) as raw:
-        await asyncio.wait_for(node.edge.sessions.drain.finish_within(3_600), 60)
-        assert (await raw.until_end())[2] == USE_ANOTHER_SERVER
 
 
 async def test_an_edge_is_removed_only_after_its_messages_are_forwarded(start, nodes, cluster, sluicemq):

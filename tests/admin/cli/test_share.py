@@ -1,36 +1,19 @@
 """`sluicemq share` on a real Kafka, and its errors in one sentence."""
 
-import sys
 from collections.abc import Callable
 
 import pytest
 from typer.testing import CliRunner
 
-from admin.cli.main import app, main
+from admin.cli.main import app
 from admin.kafka_topics import topic_administration
 from admin.share_entities import compare
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from identity.shared_subscriptions import SharedSubscription
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.identity.shared_subscriptions import SharedSubscription
 from tests.admin.cli.identity_command import Command, Result
 from tests.conftest import LiveKafka
 
 run = CliRunner().invoke
-
-
-@pytest.mark.parametrize("words", [[], ["create"], ["list"], ["reconcile"], ["mend"], ["remove"]])
-def test_help(words: list[str]) -> None:
-    shown = run(app, ["share", *words, "--help"])
-    assert shown.exit_code == 0
-    assert "$share//" not in shown.output  # a word in <> would be taken for markup
-
-
-def test_mend_is_a_hidden_alias_of_reconcile(sluicemq: Command) -> None:
-    listed = run(app, ["share", "--help"]).output
-    assert "reconcile" in listed
-    assert "mend" not in listed
-    command = sluicemq.without_database()
-    for name in ("reconcile", "mend"):
-        assert "no database to reconcile with" in command.fails(f"share {name}", status=2)
 
 
 @pytest.mark.parametrize(
@@ -43,13 +26,8 @@ def test_mend_is_a_hidden_alias_of_reconcile(sluicemq: Command) -> None:
         (["a", "--properties", "x"], "topic property"),
     ],
 )
-def test_invalid_arguments_are_rejected(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], arguments: list[str], error: str
-) -> None:
-    monkeypatch.setattr(sys, "argv", ["sluicemq", "share", "create", "--kafka", "127.0.0.1:1", *arguments])
-    with pytest.raises(SystemExit):
-        main()
-    shown = capsys.readouterr().err
+def test_invalid_arguments_are_rejected(sluicemq: Command, arguments: list[str], error: str) -> None:
+    shown = sluicemq.without_database()("share create --kafka 127.0.0.1:1", *arguments).err
     assert error in shown
     assert shown.count("\n") == 1
 
@@ -144,7 +122,7 @@ def test_differences_are_listed_and_reconciled(share: Sharing) -> None:
     share("create a/+ --partitions 3")
     share("create a_b --partitions 2")
     assert share.listed() == {"a/+": ("3", ""), "a_b": ("2", "")}  # the name of a_b's topic is a hash
-    assert "agree" in share("mend").err
+    assert "agree" in share("reconcile").err
     share.make_topic("late", 5)
     share.make_topic("l_t", 1)
     share.lose_topic("a/+")

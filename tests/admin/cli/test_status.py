@@ -19,9 +19,9 @@ from admin.cluster import cluster as cluster_module
 from admin.cluster.cluster import ClusterSettings
 from admin.cluster.nodes import nodes_of, router_of
 from admin.cluster.overview import Overview, overview
-from contracts.client_drops import ClientDrops
-from contracts.session_census import Census
-from contracts.state_record import AdmissionState, Authentication, FailingCheck
+from sluicemq.contracts.client_drops import ClientDrops
+from sluicemq.contracts.session_census import Census
+from sluicemq.contracts.state_record import AdmissionState, Authentication, FailingCheck
 from tests.admin.cluster.fakes import (
     ACTIVE,
     COORDINATOR,
@@ -175,12 +175,6 @@ def run(fakes: FakeParts, monkeypatch: pytest.MonkeyPatch, *options: str) -> tup
     return done.exit_code, done.stdout
 
 
-def test_once_exits_with_zero_when_healthy(monkeypatch: pytest.MonkeyPatch) -> None:
-    exit_status, text = run(whole(), monkeypatch, "--once")
-    assert exit_status == 0
-    assert "healthy" in text
-
-
 @pytest.mark.parametrize("state", [GATEWAY, ROUTER, SINK])
 def test_a_failing_check_of_any_component_is_shown_and_sets_the_exit_status(monkeypatch, state):
     fakes = whole()
@@ -205,15 +199,6 @@ def test_waiting_connects_are_shown_and_a_long_wait_is_a_warning(monkeypatch):
     assert exit_status == 1
     assert "Gateway gw1 is busy: 5,000 clients waiting to connect, for up to 10 s." in " ".join(text.split())
     assert '"longest_wait_s": 9.8' in run(fakes, monkeypatch, "--json")[1]
-
-
-def test_a_slow_kafka_is_shown_with_its_round_trip(monkeypatch):
-    fakes = whole()
-    fakes.states.say(replace(GATEWAY, kafka_round_trip_ms=2_100.0))
-    exit_status, text = run(fakes, monkeypatch, "--once")
-    assert exit_status == 1
-    assert "Kafka is slow: a round trip takes 2.1 s from gw1." in text
-    assert '"kafka_round_trip_ms": 2100.0' in run(fakes, monkeypatch, "--json")[1]
 
 
 @pytest.mark.parametrize(

@@ -13,9 +13,9 @@ from types import SimpleNamespace
 import pytest
 
 from admin.stack.submission import Job
-from contracts.sizing import heap_for_devices
-from kafkaio import KafkaConnection
-from sluicemq.kafka.spark import spark_options
+from sluicemq.contracts.sizing import heap_for_devices
+from sluicemq.kafka_config.spark import spark_options
+from sluicemq.kafka_io import KafkaConnection
 
 
 @pytest.fixture(autouse=True)
@@ -122,7 +122,7 @@ def test_a_spark_home_of_another_version_is_rejected(sluicemq, tmp_path, monkeyp
     assert "does not contain Spark" in sluicemq.fails("submit router --print", status=2)
 
 
-@pytest.mark.parametrize(("version", "is_tested"), [("4.2.1", True), ("4.2.7-vendor-1", False)])
+@pytest.mark.parametrize(("version", "is_tested"), [("4.3.0", True), ("4.3.7-vendor-1", False)])
 def test_a_patch_release_of_spark_gets_its_own_connector(sluicemq, tmp_path, monkeypatch, version, is_tested):
     (tmp_path / "jars").mkdir()
     (tmp_path / "jars" / f"spark-core_2.13-{version}.jar").touch()
@@ -155,7 +155,7 @@ def test_missing_pandas_is_reported_before_the_job_starts(sluicemq, monkeypatch)
 @pytest.mark.integration
 def test_help_for_the_command_and_for_a_job(sluicemq):
     assert "spark-submit" in sluicemq.works("submit --help").out
-    command = [sys.executable, "-m", "admin", "submit", "router", "--help"]
+    command = [sys.executable, "-m", "sluicemq", "submit", "router", "--help"]
     assert "--batch-seconds" in subprocess.check_output(command, text=True)
 
 
@@ -169,7 +169,7 @@ def test_spark_submit_replaces_the_process(tmp_path):
         (tmp_path / name).parent.mkdir()
         (tmp_path / name).touch(0o755)
     (tmp_path / "bin/spark-submit").write_text("#!/bin/sh\necho $PPID $PYTHONSAFEPATH\nexit 7\n")
-    command = [sys.executable, "-m", "admin", "submit", "sink"]
+    command = [sys.executable, "-m", "sluicemq", "submit", "sink"]
     done = subprocess.run(
         command, env=os.environ | {"SPARK_HOME": str(tmp_path)}, capture_output=True, text=True
     )

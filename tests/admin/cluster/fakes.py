@@ -6,17 +6,18 @@ from dataclasses import dataclass, field, replace
 from types import SimpleNamespace
 from typing import Any, cast
 
+from admin.clients.errors import ClusterTimeoutError
 from admin.cluster.cluster import ClusterSettings, ObservedCluster
 from admin.cluster.dead_letters import DeadLetter, DeadLetters
-from admin.cluster.kafka import Group, KafkaObserver, Place
+from admin.cluster.kafka import Group, KafkaObserver
 from admin.cluster.sinks import SinkUrls
 from admin.cluster.states import StateView
 from admin.errors import KafkaUnavailableError
 from admin.kafka_topics import TopicAdministration
-from contracts import state_record
-from contracts.dead_letter import Document
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from contracts.state_record import (
+from sluicemq.contracts import state_record
+from sluicemq.contracts.dead_letter import Document
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.contracts.state_record import (
     GatewayState,
     IntegrationState,
     Latency,
@@ -26,9 +27,11 @@ from contracts.state_record import (
     SinkState,
     SpoolState,
 )
-from contracts.topic_overrides import TopicOverrides
+from sluicemq.contracts.topic_overrides import TopicOverrides
+from sluicemq.kafka_io.offsets import Partition
+from tests.sluicemq.clock import Clock
 
-NOW = 1_700_000_000.0
+NOW = Clock.now
 GATEWAY = GatewayState(
     "gw1", round(1000 * NOW), 5.0, "b1", 1, "0.1", listeners={"tcp": "127.0.0.1:1883"}, connections=2,
     subscriptions=3, messages=Rates(10.0, 20.0, 0.5),
@@ -51,16 +54,6 @@ WEBHOOK = IntegrationState(
     "alarms", "h1", "webhook", round(1000 * NOW), 5.0, 1, "running", target="https://alarms.example.com", backlog=1200,
     forwarded=70, dead_letters=2, dropped=3, last_error="HTTP 503 <b>[red]busy", last_error_at_ms=round(1000 * NOW),
 )  # fmt: skip
-
-
-class Clock:
-    """A clock that the test advances."""
-
-    def __init__(self) -> None:
-        self.now = NOW
-
-    def __call__(self) -> float:
-        return self.now
 
 
 class FakeStates:
@@ -95,7 +88,7 @@ class FakeKafka(KafkaObserver):
 
     bootstrap: str = "fake:1"
     there: dict[str, KafkaTopic] = field(default_factory=dict)
-    bounds_of: dict[Place, tuple[int, int]] = field(default_factory=dict)
+    bounds_of: dict[Partition, tuple[int, int]] = field(default_factory=dict)
     known_groups: dict[str, Group] = field(default_factory=dict)
     is_gone: bool = False
 
@@ -123,10 +116,10 @@ class FakeKafka(KafkaObserver):
     def sizes(self, partitions: Mapping[str, Iterable[int]]) -> dict[str, int]:
         return {name: 100 * len(list(numbers)) for name, numbers in partitions.items()}
 
-    def bounds(self, places: Iterable[Place]) -> dict[Place, tuple[int, int]]:
+    def bounds(self, places: Iterable[Partition]) -> dict[Partition, tuple[int, int]]:
         return {place: self.bounds_of.get(place, (0, 0)) for place in places}
 
-    def ends(self, places: Iterable[Place]) -> dict[Place, int]:
+    def ends(self, places: Iterable[Partition]) -> dict[Partition, int]:
         self._check()
         return {place: self.bounds_of.get(place, (0, 0))[1] for place in places}
 
@@ -185,6 +178,10 @@ class FakeDeadLetters(DeadLetters):
         self._resent += [record.id for record in batch]
 
 
+def _unanswered(who, *_):
+    raise ClusterTimeoutError(f"{who} has not answered")
+
+
 class FakeParts:
     """The observed cluster and its fakes."""
 
@@ -197,6 +194,7 @@ class FakeParts:
         self.cluster = ObservedCluster(
             ClusterSettings("fake:1", sinks=sinks or SinkUrls()), self.states, self.kafka
         )
+        self.cluster.questions._ask = _unanswered
         self.resent = []
         self.cluster.dead_letters = lambda name: FakeDeadLetters(name, self.resent)
 

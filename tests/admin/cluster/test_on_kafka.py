@@ -14,13 +14,13 @@ from admin.errors import KafkaUnavailableError
 from admin.kafka_topics import topic_administration
 from admin.stack.integrations import WORKER_ID, forget_removed
 from admin.stack.stack_kafka import StackKafka
-from contracts import session_census, state_record
-from contracts.consumer_groups import sessions_group
-from contracts.kafka_topics import KafkaTopics
-from contracts.session_census import Census
-from contracts.topic_overrides import TopicOverrides
-from kafkaio import KafkaConnection
-from kafkaio.settings_log import SettingsLog
+from sluicemq.contracts import session_census, state_record
+from sluicemq.contracts.consumer_groups import sessions_group
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.session_census import Census
+from sluicemq.contracts.topic_overrides import TopicOverrides
+from sluicemq.kafka_io import KafkaConnection
+from sluicemq.kafka_io.settings_log import SettingsLog
 from tests.admin.cluster.fakes import GATEWAY, ROUTER, WEBHOOK
 from tests.conftest import LiveKafka
 from tests.live.peers import eventually
@@ -34,6 +34,7 @@ def names(kafka: LiveKafka, unique: Callable[[str], str]) -> KafkaTopics:
     names = KafkaTopics(unique("seen"))
     with topic_administration(kafka.bootstrap) as administration:
         administration.create([*names.shared(2, 1, 1, 1, 1, 1), *names.of_node("gw1")])
+    SettingsLog(kafka.bootstrap, names).write_version()
     return names
 
 
@@ -62,7 +63,7 @@ async def test_states_are_followed_and_forgotten(
         kafka, names.states, state_record.encode(GATEWAY), state_record.encode(ROUTER), (b"x", b"nothing")
     )
     await eventually(
-        lambda: cluster.nodes == ["gw1"] and cluster.overview().router.state == "running",
+        lambda: list(cluster.node_roles) == ["gw1"] and cluster.overview().router.state == "running",
         "both are seen",
         100,
     )
@@ -70,9 +71,9 @@ async def test_states_are_followed_and_forgotten(
     produce(kafka, names.states, state_record.encode(replace(GATEWAY, is_stopped=True)))
     await eventually(lambda: cluster.overview().nodes.stopped == ["gw1"], "it is seen to stop", 100)
     cluster.forget_node("gw1")
-    assert cluster.nodes == []
+    assert list(cluster.node_roles) == []
     again = ObservedCluster(ClusterSettings(kafka.bootstrap, names.prefix))  # reads it from Kafka
-    assert again.nodes == []
+    assert not again.node_roles
     again.close()
 
 

@@ -9,11 +9,12 @@ from admin.api.metrics import EdgeLinks
 from admin.cluster import states
 from admin.cluster.overview import overview
 from admin.cluster.states import ALIVE, STOPPED, UNRESPONSIVE, StateView
-from contracts import state_record
-from contracts.session_census import Census
-from contracts.state_record import Authentication, Latency, RouterSeen, unresponsive_after
-from kafkaio.batches import Batch
-from tests.admin.cluster.fakes import COORDINATOR, EDGE, GATEWAY, NOW, ROUTER, Clock, FakeParts
+from sluicemq.contracts import state_record
+from sluicemq.contracts.session_census import Census
+from sluicemq.contracts.state_record import Authentication, Latency, RouterSeen, unresponsive_after
+from sluicemq.kafka_io.batches import Batch
+from tests.admin.cluster.fakes import COORDINATOR, EDGE, GATEWAY, NOW, ROUTER, FakeParts
+from tests.sluicemq.clock import Clock
 
 
 def lives(view: StateView) -> dict[str, str]:
@@ -50,7 +51,7 @@ def test_malformed_records_and_tombstones() -> None:
     view.take(*state_record.encode(ROUTER), is_new=True)
     assert view.router() is not None
     view.take(b"gateway/gw1", None, is_new=True)
-    view.take(b"router", None, is_new=True)
+    view.take(b"router/router", None, is_new=True)
     assert (view.gateways(), view.router()) == ([], None)
 
 

@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from admin.cli.administration import LISTENING
-from identity.database import Database, open_database
-from identity.roles import UserRole
-from identity.users import Users
+from sluicemq.identity.database import Database, open_database
+from sluicemq.identity.roles import UserRole
+from sluicemq.identity.users import Users
 from tests.browser import Visitor
 
 PASSWORD = "a-long-password"
@@ -45,7 +45,6 @@ def console(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
     database = open_database(url)
     with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, text=True) as process:
         try:
-            assert process.stdout is not None
             mark, _, where = process.stdout.readline().partition(" ")
             assert mark == LISTENING
             yield Console(json.loads(where)["http"], database)

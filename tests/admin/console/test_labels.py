@@ -10,9 +10,9 @@ from admin.console.pages.providers import provider_state
 from admin.console.pages.route_test import _summary
 from admin.console.pages.subscriptions import _delivered
 from admin.console.rule_text import rules_cell
-from contracts.kafka_topics import KafkaTopics
-from contracts.subscription_record import SubscriptionRecord
-from telemetry.counters import Counters
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.subscription_record import SubscriptionRecord
+from sluicemq.telemetry.counters import Counters
 
 
 def test_truncated_groups_are_not_counted_as_clients():
@@ -56,9 +56,6 @@ def test_a_providers_state_is_what_the_gateways_report(stored, nodes, state):
     assert provider_state("basic", stored, nodes).text == state
 
 
-def test_counters_have_labels_and_unknown_ones_come_last():
-    assert LABELS.keys() <= Counters().as_dict().keys()
-    assert labelled({"a_new_one": 1, "dropped_large": 1_000}) == [
-        (LABELS["dropped_large"], "1,000"),
-        ("a_new_one", "1"),
-    ]
+def test_every_counter_has_a_label():
+    assert LABELS.keys() == Counters().as_dict().keys()
+    assert labelled({"dropped_large": 1_000}) == [(LABELS["dropped_large"], "1,000")]

@@ -6,14 +6,14 @@ import pytest
 
 from admin.cluster.cluster import ClusterSettings, open_cluster
 from bench.relay import KafkaRelay
-from contracts.cluster_settings import KEY_PREFIX
 from edge.gateway.errors import GatewayError
-from kafkaio.agreement import Agreement
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
-from kafkaio.settings_log import SettingsLog
-from kafkaio.writing import Writer
-from sluicemq.kafka.errors import SettingsConflictError
+from sluicemq.contracts.cluster_settings import KEY_PREFIX
+from sluicemq.kafka_config.errors import SettingsConflictError
+from sluicemq.kafka_io.agreement import Agreement
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.settings_log import SettingsLog
+from sluicemq.kafka_io.writing import Writer
 from tests.edge.gateway.delivery.applications.test_on_kafka import application as session
 from tests.edge.gateway.delivery.devices.client import message_headers
 from tests.live.peers import eventually
@@ -43,9 +43,9 @@ async def test_queued_messages_survive_misconfigured_nodes(cluster, start, tmp_p
     with pytest.raises(
         SettingsConflictError, match=r"SLUICEMQ_STORE is unset, but the cluster has .*store\.db"
     ):
-        await start("gw2", persistence_store=None)
+        await start("gw2", store=None)
     with pytest.raises(SettingsConflictError, match=r"other\.db"):
-        await start("gw2", role="coordinator", persistence_store=f"sqlite:///{tmp_path}/other.db")
+        await start("gw2", role="coordinator", store=f"sqlite:///{tmp_path}/other.db")
     with pytest.raises(
         GatewayError, match=r"SLUICEMQ_APPLICATION_CLIENTS is '\.\*', but the cluster has it unset"
     ):
@@ -58,7 +58,7 @@ async def test_queued_messages_survive_misconfigured_nodes(cluster, start, tmp_p
 
     await asyncio.to_thread(forget_settings, cluster)
     with pytest.raises(SettingsConflictError, match="persistent session of the DEVICE 'sensor'"):
-        await start("gw2", persistence_store=None)
+        await start("gw2", store=None)
 
     _, edge = await start("edge3", role="edge", denied_filters="#")
     async with session(edge, "sensor") as client:

@@ -1,7 +1,5 @@
 """The stack restarts the store and the sinks without losing data."""
 
-import time
-from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
 
@@ -13,22 +11,18 @@ from admin.errors import UsageError
 from admin.stack.data_folder import locked_data_folder
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.jars import delta_jars
-from admin.stack.sink import Sinks, sink_part
-from contracts.kafka_topics import KafkaTopics
+from admin.stack.sink import Sinks, check_stores, sink_part
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.formats.archive import ArchiveFormat
-from stores import open_store
-from stores.historical import StatisticsStore
-from stores.messages import MessageRange, MessageStore
+from sluicemq.stores import open_store
+from sluicemq.stores.historical import StatisticsStore
+from sluicemq.stores.messages import MessageRange, MessageStore
+from sluicemq.stores.schemas import SESSIONS
+from tests.admin.upgrade.old_databases import old_database
 from tests.sinks.log import Log
+from tests.sluicemq.stores.servers import eventually
 
 pytestmark = pytest.mark.integration
-
-
-def wait_for(holds: Callable[[], bool]) -> None:
-    until = time.monotonic() + 150
-    while not holds():
-        assert time.monotonic() < until
-        time.sleep(0.1)  # Stores and folders have no change notifications.
 
 
 def archived(place: Path) -> list[bytes]:
@@ -78,13 +72,13 @@ def test_store_and_sinks_restart_after_a_kill(tmp_path: Path) -> None:
         log.acked("c", offsets.pop(1))
         with closing(open_store(stack.store)) as store:
             partition = log.partition_of("c")
-            wait_for(lambda: [each.offset for each in store.backlog(partition, "c").messages] == offsets)
-        wait_for(lambda: archived(archive) == sorted(payloads))
+            eventually(lambda: [each.offset for each in store.backlog(partition, "c").messages] == offsets)
+        eventually(lambda: archived(archive) == sorted(payloads))
         with closing(MessageStore(messages)) as message_store:
-            wait_for(lambda: kept(message_store) == sorted(payloads))
+            eventually(lambda: kept(message_store) == sorted(payloads))
         assert stack.statistics == f"sqlite:///{tmp_path / 'statistics.db'}"
         with closing(StatisticsStore(stack.statistics)) as statistics:
-            wait_for(lambda: statistics.nodes() == ["gw1"])
+            eventually(lambda: statistics.nodes() == ["gw1"])
 
 
 @pytest.mark.long_repeats
@@ -128,3 +122,10 @@ def test_the_message_stores_filters_reach_the_job(tmp_path: Path) -> None:
     with locked_data_folder(tmp_path) as data:
         part = sink_part(data, "k:1", Sinks(message_store="there", message_store_filters=("#",)))
     assert part.command[-1] == "--message-store-topic-filter=#"
+
+
+def test_a_store_of_an_earlier_release_is_left_to_the_upgrade(tmp_path: Path) -> None:
+    with old_database(url := f"sqlite:///{tmp_path}/store.db", SESSIONS, "0001"):
+        pass
+    with pytest.raises(UsageError, match="must begin with"):  # the next one is still checked
+        check_stores(url, "redis://unused", None)

@@ -4,9 +4,9 @@ from random import Random
 
 import pytest
 
-from contracts.record_format import Sharing
 from edge.gateway.delivery.devices import turns
-from kafkaio.recipient_lists import RecipientLists
+from sluicemq.contracts.sharing import Sharing
+from sluicemq.kafka_io.recipient_lists import RecipientLists
 from tests.coordinator.forwarding import harness
 from tests.coordinator.forwarding.harness import Edge
 from tests.coordinator.forwarding.test_memory import connect, read
@@ -17,7 +17,7 @@ FLEET = [f"d{number}" for number in range(60)]
 
 @pytest.fixture(autouse=True)
 def long_lists(world, monkeypatch):
-    monkeypatch.setattr(harness, "LISTS", RecipientLists(1, lambda: Sharing(2, 25)))
+    monkeypatch.setattr(harness, "LISTS", RecipientLists(1, Sharing(2, 25)))
     world.companions = FLEET
 
 
@@ -47,11 +47,8 @@ async def test_devices_that_read_at_different_times_share_one_transfer(world, so
     assert (world.budget.total, edge.memory.read_ahead.total) == (0, 0)
 
 
-@pytest.mark.parametrize("is_old", [False, True], ids=["evicted by other streams", "an edge of 0.4.0"])
-async def test_an_edge_without_the_payload_gets_it_again(world, edge, is_old):
+async def test_an_edge_without_the_payload_gets_it_again(world, edge):
     cache, chunks = edge.devices._streams._payloads, world.route(1, padding=100_000)
-    if is_old:
-        cache.max_bytes = 0
     for name in FLEET[:3]:
         assert await drain(edge, await connect(edge, [name])) == [chunks]
         cache.use(name.encode(), b"", cache.max_bytes)

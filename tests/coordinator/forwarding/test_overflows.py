@@ -6,14 +6,14 @@ from random import Random
 
 import pytest
 
-from contracts.persisted_record import EventKind
 from edge.gateway.connections.session_handle import SessionHandle
 from edge.gateway.matching.local import Subscription
 from edge.mqtt.packets import Publish, PubRel
-from stores import Limits, open_store
+from sluicemq.contracts.persisted_record import EventKind
+from sluicemq.stores import Limits, open_store
 from tests.coordinator.forwarding.harness import TOPICS, Edge
 from tests.coordinator.shares.test_dispatch import message
-from tests.stores.servers import running
+from tests.sluicemq.stores.servers import running
 
 LIMIT = 6
 LIMITS = (16, 1, 16, 16, 6, 16)
@@ -284,7 +284,7 @@ async def test_what_is_trimmed_between_an_offline_edges_connack_and_the_grant_ar
 @pytest.mark.parametrize("keeps_offsets", [True, False], ids=["offsets", "reload"])
 @pytest.mark.parametrize(("seed", "limit"), list(enumerate(LIMITS)))
 async def test_a_connection_misses_nothing_and_the_rest_is_counted(client, seed, keeps_offsets, monkeypatch):
-    """After a move, a backlog is reloaded if its edge has no offsets: it is very long, or the edge is older."""
+    """After a move, a backlog is reloaded if its edge has no offsets, because it is very long."""
     if not keeps_offsets:
         monkeypatch.setattr("coordinator.forwarding.backlog._MOST_ENCODED", -1)
     chance, qos = Random(seed), 1 + seed % 2

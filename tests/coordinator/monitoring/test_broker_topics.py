@@ -7,15 +7,15 @@ from unittest.mock import Mock
 
 import pytest
 
-from contracts import state_record
-from contracts.link.port import Result
-from contracts.publish_record import PublishRecord
-from contracts.retained_record import RetainedRecord
-from contracts.retained_view import RetainedView
-from contracts.state_record import COORDINATOR, EDGE, GatewayState
 from coordinator.monitoring.broker_topics import BrokerTopics
 from coordinator.monitoring.broker_values import BrokerValues, Sums
-from kafkaio.batches import Batch
+from sluicemq.contracts import state_record
+from sluicemq.contracts.link.port import Result
+from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.retained_view import RetainedView
+from sluicemq.contracts.state_record import COORDINATOR, EDGE, GatewayState
+from sluicemq.kafka_io.batches import Batch
 
 GW1 = GatewayState(
     "gw1", 0, 5.0, "a", 0, connections=2, subscriptions=3, sessions=4, counters={"publishes": 7}
@@ -76,18 +76,16 @@ async def cluster(monkeypatch):
 
 
 async def test_the_first_values_follow_the_last_nodes_report(cluster):
-    cluster.report(GW2, replace(GW1, sessions=None))  # an older release, which publishes nothing
+    cluster.live.remove("gw1")
+    cluster.report(GW2)
     assert cluster.published() == {}
     cluster.report(EDGE1)
     values = cluster.published()
     assert values["version"].startswith("SluiceMQ version ")
     assert values["uptime"] == "5 seconds"
-    assert (values["clients/connected"], values["clients/total"], values["subscriptions/count"]) == (
-        "6",
-        "6",
-        "9",
-    )
-    assert (values["messages/received"], values["messages/sent"]) == ("14", "9")
+    assert (values["clients/connected"], values["clients/total"]) == ("4", "4")
+    assert values["subscriptions/count"] == "6"
+    assert (values["messages/received"], values["messages/sent"]) == ("7", "9")
     assert (values["publish/messages/dropped"], values["load/messages/received/1min"]) == ("1", "0.00")
 
 

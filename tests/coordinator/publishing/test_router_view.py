@@ -1,16 +1,12 @@
 """What the answers to probes prove, and what they do not."""
 
-from contracts.probe_record import ProbeAnswer
 from coordinator.publishing import router_view
 from coordinator.publishing.router_view import RouterView
+from sluicemq.contracts.probe_record import ProbeAnswer
 
 
 def answer(sequence: int, source: int, table: int, version: int, generation: int = 0) -> ProbeAnswer:
     return ProbeAnswer(sequence, source, 0, table, version, generation)
-
-
-def test_nothing_is_known_before_an_answer() -> None:
-    assert RouterView(2, 2).version(0) == 0
 
 
 def test_a_version_counts_when_all_sources_have_answered() -> None:

@@ -3,27 +3,25 @@
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
-from functools import partial
 from types import SimpleNamespace
 
 import pytest
-from confluent_kafka import Message, TopicPartition
 
-from configuration.sections.node import CoordinatorSection
-from contracts import publish_record, retained_record
-from contracts.ordering import DEFAULT_RULES, TopicPartitioner
-from contracts.partitioner import partition_of
-from contracts.publish_record import MessageProperties, PublishRecord
-from contracts.retained_record import RetainedRecord
-from contracts.tenant_record import TenantRecords
 from coordinator.retained import repairs
 from coordinator.retained.service import RetainedService
 from coordinator.services import Services
-from kafkaio.appender import Appender
-from kafkaio.clients import new_consumer, new_producer
-from kafkaio.records import record_headers
-from kafkaio.shared_reader import STATE_SETTINGS, SharedReader
-from telemetry.counters import Counters
+from sluicemq.configuration.sections.node import CoordinatorSection
+from sluicemq.contracts import retained_record
+from sluicemq.contracts.ordering import DEFAULT_RULES, TopicPartitioner
+from sluicemq.contracts.publish_record import MessageProperties, PublishRecord
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.tenant_record import TenantRecords
+from sluicemq.kafka_io.appender import Appender
+from sluicemq.kafka_io.clients import new_producer
+from sluicemq.kafka_io.records import record_headers
+from sluicemq.kafka_io.shared_reader import STATE_SETTINGS, SharedReader
+from sluicemq.telemetry.counters import Counters
+from tests.coordinator.publishing.test_batch_publisher import records
 from tests.live.peers import eventually
 from tests.nodes import PARTITIONS, Cluster
 
@@ -64,7 +62,7 @@ class Node:
             counters=self.counters,
             services=Services(),
         )
-        self.service = RetainedService(context, lambda: {0: 7, 1: 8})
+        self.service = RetainedService(context)
 
     async def caught_up(self) -> None:
         """Wait until the view has every record that is already durable."""
@@ -73,11 +71,13 @@ class Node:
         async with asyncio.timeout(TIMEOUT):
             await passed.wait()
 
-    async def append(self, *records: RetainedRecord) -> None:
-        for record in records:
-            done = asyncio.get_running_loop().create_future()
-            self.service._writer.append_again(record, done.set_result)
-            assert await asyncio.wait_for(done, TIMEOUT) is None
+    async def append(self, *written: RetainedRecord) -> None:
+        topic, errors = self.cluster.topics.retained, asyncio.Queue()
+        for record in written:
+            key, value = record.topic.encode(), record.record.payload or None
+            headers = retained_record.encode_headers(record)
+            self.appender.enqueue(topic, value, key, headers, lambda error, _: errors.put_nowait(error))
+            assert await asyncio.wait_for(errors.get(), TIMEOUT) is None
         await self.caught_up()
 
     def held(self, topic: str) -> int | None:
@@ -91,14 +91,11 @@ class Node:
 
 def in_log(cluster: Cluster, topic: str) -> list[tuple[int, bool]]:
     """The publish offsets of a topic's records in log order, and which are tombstones."""
-    consumer = new_consumer(cluster.kafka, {"enable.partition.eof": True})
-    consumer.assign([TopicPartition(cluster.topics.retained, partition_of(topic.encode(), PARTITIONS), 0)])
     found = []
-    while (message := consumer.poll(TIMEOUT)) is not None and message.error() is None:
+    for message in records(cluster, cluster.topics.retained):
         if message.key() == topic.encode():
             record = retained_record.decode(message.key(), message.value(), record_headers(message))
             found.append((record.offset, message.value() is None))
-    consumer.close()
     return found
 
 
@@ -162,41 +159,6 @@ async def test_an_expired_message_gets_a_tombstone(cluster: Cluster, start: Star
     await eventually(lambda: in_log(cluster, "long ago") == [(3, False), (3, True)], "the log is repaired")
     await start("gw3")
     assert in_log(cluster, "of another") == [(2, False)]  # clocks differ
-
-
-def noted(durable: asyncio.Event, *_: object) -> None:
-    durable.set()
-
-
-async def test_a_killed_gateways_publish_is_retained_on_recovery(cluster: Cluster, start: Starting) -> None:
-    """A QoS 2 message that is only in `tbmq.msg.all`, and one without RETAIN."""
-    node = await start("gw1")
-    published: list[Message] = []
-    for topic, retain in (("kept", True), ("not", False), ("newer", True)):
-        record = PublishRecord(topic, b"x", node="gw2", qos=2, retain=retain)
-        durable = asyncio.Event()
-        node.appender.append(
-            cluster.topics.publishes,
-            b"x",
-            topic.encode(),
-            publish_record.encode_headers(record),
-            partial(noted, durable),
-        )
-        await asyncio.wait_for(durable.wait(), TIMEOUT)
-    consumer = new_consumer(cluster.kafka, {"enable.partition.eof": True})
-    consumer.assign([TopicPartition(cluster.topics.publishes, partition, 0) for partition in range(3)])
-    while len(published) < 3:
-        message = consumer.poll(TIMEOUT)
-        assert message is not None
-        if message.error() is None:
-            published.append(message)
-    consumer.close()
-    newer = partition_of(b"newer", 3)
-    await node.append(RetainedRecord(PublishRecord("newer", b"y", retain=True), newer, 99))
-    await node.service.keep_found(published)
-    await node.caught_up()
-    assert (node.held("not"), node.held("newer")) == (None, 99)
-    assert node.held("kept") is not None
 
 
 @pytest.mark.parametrize("commits", [True, False])

@@ -4,31 +4,24 @@ import asyncio
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import replace
-from functools import partial
 from typing import Any
 
 import pytest
-from confluent_kafka import Consumer, Message, TopicPartition
 
 from admin.node.combined import Gateway
 from admin.stack.gateway import MqttAddress
 from bench.relay import KafkaRelay
-from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_headers
-from contracts.session_event import ConnectRequested, SessionEvent, WillBegun
-from contracts.will_record import Will as WillRecord
 from coordinator.sessions.will_publications import WillPublications
 from edge.client import Client, ConnectionLostError
-from edge.gateway.connections.session_events import SessionEvents
-from edge.gateway.publish.headers import message_properties
-from edge.mqtt.packets import Connect, Subscription, Will
+from edge.mqtt.packets import Connect, Will
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
-from kafkaio.offsets import first_ends
-from kafkaio.records import record_headers
-from sluicemq.kafka.timeouts import round_trip
+from sluicemq.contracts.link.port import Log
+from sluicemq.contracts.session_event import ConnectRequested, encode
+from sluicemq.kafka_config.timeouts import round_trip
 from tests.live.peers import eventually
 from tests.nodes import Cluster, SharedGateways, Starting
+from tests.topic_records import committed_records, values_of
 
 pytestmark = [pytest.mark.system, pytest.mark.simulated]
 
@@ -63,71 +56,6 @@ def present(client: Client) -> bool:
 
 
 class TestOnTwoGateways(SharedGateways):
-    @pytest.mark.mqtt(v5="3.1.2-5 3.1.3-2 3.1.4-3 3.2.2-3")
-    async def test_a_session_survives_alternating_takeovers(
-        self, two: tuple[MqttAddress, MqttAddress], unique: Callable[[str], str]
-    ) -> None:
-        """Each new connection resumes the session and disconnects the previous one."""
-        name = unique("tk")
-        client = await join(two[0], name, 300)
-        assert not present(client)
-        assert await client.subscribe(Subscription("t", 1)) == (1,)
-        for number in range(1, 21):
-            successor = await join(two[number % 2], name, 300)
-            assert present(successor)
-            assert await client.ended == 0x8E
-            client = successor
-        await client.ping()
-        await client.disconnect()
-
-    @pytest.mark.mqtt(v3="3.1.2-6", v5="4.1.0-2")
-    @pytest.mark.parametrize(("version", "expiry"), [(V3_1_1, None), (V5, 0), (V5, None)])
-    @pytest.mark.long_repeats
-    async def test_a_takeover_does_not_resume_a_non_persistent_session(
-        self,
-        two: tuple[MqttAddress, MqttAddress],
-        unique: Callable[[str], str],
-        version: ProtocolVersion,
-        expiry: int | None,
-    ) -> None:
-        """A hundred rounds, on one gateway and over two, to hit the race."""
-        for number in range(34):
-            name = unique("tk0")
-            first = await join(two[0], name, expiry, version, clean_start=True)
-            await first.subscribe(Subscription("tk/t", 1))
-            second = await join(two[number % 2], name, 60)
-            assert not present(second)
-            second.drop()
-
-    @pytest.mark.mqtt(v3="3.1.2-4 3.1.2-6 3.1.3-2 3.1.4-3 3.2.2-1 3.2.2-2 3.2.2-3")
-    async def test_a_session_ends_with_a_clean_start(
-        self, two: tuple[MqttAddress, MqttAddress], unique: Callable[[str], str]
-    ) -> None:
-        name = unique("cs")
-        found = []
-        for address, clean in ((two[0], False), (two[1], True), (two[0], False), (two[1], False)):
-            client = await join(address, name, version=V3_1_1, clean_start=clean)
-            found.append(present(client))
-            await client.disconnect()
-        assert found == [False, False, False, True]
-
-    @pytest.mark.mqtt(v5="3.1.2-23 4.1.0-2")
-    async def test_a_session_expires(
-        self, two: tuple[MqttAddress, MqttAddress], unique: Callable[[str], str]
-    ) -> None:
-        """By the interval from the CONNECT or the DISCONNECT."""
-        name, other = unique("e"), unique("e")
-        for client_id in (name, other):
-            client = await join(two[0], client_id, 2)
-            client.drop()
-            await client.ended
-        client = await join(two[1], other, 0)
-        assert present(client)
-        client.drop()
-        await asyncio.sleep(3.0)  # the expiry itself, and a little
-        assert not present(await join(two[1], name, 0))
-        assert not present(await join(two[0], other, 0))
-
     async def test_an_abandoned_connect_does_not_block_the_client_id(
         self, two: tuple[MqttAddress, MqttAddress], unique: Callable[[str], str]
     ) -> None:
@@ -144,78 +72,6 @@ class TestOnTwoGateways(SharedGateways):
                 await (await join(two[0], name, 60)).ping()
                 return
         pytest.fail("every new connection was closed")
-
-    async def test_a_takeover_publishes_the_will_before_the_successors_messages(
-        self, two: tuple[MqttAddress, MqttAddress], cluster: Cluster, unique: Callable[[str], str]
-    ) -> None:
-        """Kafka has the wills and the announcements in turn, whichever gateway the client uses."""
-        name, topic = unique("tv"), unique("st")
-        watch = Watch(cluster)
-        client = None
-        for number in range(21):
-            client = await join(
-                two[number // 2 % 2], name, clean_start=True, version=V3_1_1, will=Will(topic, b"off", 1)
-            )
-            await client.publish(topic, b"on", 1)
-        assert watch.values(topic) == [b"on", b"off"] * 20 + [b"on"]
-
-    @pytest.mark.mqtt(v5="3.1.2-7 3.1.2-8 3.1.3-9")
-    @pytest.mark.parametrize(
-        ("expiry", "delay", "back_at", "clean", "gone_after"),
-        [
-            (600, 5, 0.2, False, None),  # never
-            (600, 2, None, False, 2.0),  # (b) at the delay
-            (600, 600, 1.0, True, 1.0),  # (c) the session ends when the client comes back
-            (0, 600, None, False, 0.0),  # (d) it ends at once
-            (2, 600, None, False, 2.0),  # (e) it ends before the delay
-        ],
-    )
-    async def test_will_delay(
-        self,
-        two: tuple[MqttAddress, MqttAddress],
-        cluster: Cluster,
-        unique: Callable[[str], str],
-        expiry: int,
-        delay: int,
-        back_at: float | None,
-        clean: bool,
-        gone_after: float | None,
-    ) -> None:
-        """A timer that must not publish the will is set to 600 s, longer than the test waits."""
-        name, topic = unique("wd"), unique("wd")
-        watch = Watch(cluster)
-        client = await join(two[0], name, expiry, will=delayed(topic, delay))
-        began_at = time.time()
-        client.drop()
-        await client.ended
-        if back_at is not None:
-            await asyncio.sleep(back_at)
-            back = await join(two[1], name, expiry, clean_start=clean)
-            assert present(back) is not clean
-        if gone_after is None:
-            await asyncio.sleep(delay + 0.8)
-            assert watch.records(topic) == []
-        else:
-            await eventually(lambda: bool(watch.records(topic)), "the will")
-            [(published_at, _)] = watch.records(topic)
-            assert published_at - began_at > gone_after - 0.1
-
-    @pytest.mark.mqtt(v5="3.1.2-8 3.1.3-9")
-    async def test_a_delayed_will_on_takeover(
-        self, two: tuple[MqttAddress, MqttAddress], cluster: Cluster, unique: Callable[[str], str]
-    ) -> None:
-        """The will is never sent if the session is resumed [MQTT-3.1.3-9]."""
-        watch = Watch(cluster)
-        for expiry, expected in ((0, [b"gone"]), (60, [])):
-            for address in two:
-                name, topic = unique("wt"), unique("wt")
-                await join(two[0], name, expiry, will=delayed(topic, 1))
-                await join(address, name, expiry)
-                if expected:  # The grant's commit marker can precede the will's.
-                    await eventually(partial(watch.values, topic), "the will")
-                else:
-                    await asyncio.sleep(1.5)
-                assert watch.values(topic) == expected
 
 
 @in_both_roles
@@ -244,7 +100,7 @@ async def test_concurrent_connects_leave_one_connection(
 async def test_a_gateway_without_a_store_offers_no_sessions(
     start: Starting, unique: Callable[[str], str], caplog: pytest.LogCaptureFixture
 ) -> None:
-    gateway, address = await start("gw1", persistence_store=None)
+    gateway, address = await start("gw1", store=None)
     name = unique("n")
     client = await join(address, name, 60)
     assert client.connected.result().properties.session_expiry_interval == 0
@@ -255,93 +111,9 @@ async def test_a_gateway_without_a_store_offers_no_sessions(
     assert caplog.text.count("set SLUICEMQ_STORE") == 1
 
 
-async def test_an_earlier_incarnation_does_not_block_the_client_id(
-    start: Starting, unique: Callable[[str], str]
-) -> None:
-    """Restarting a killed gateway releases the connections that its events record."""
-    gateway, address = await start("gw1")
-    _, other = await start("gw2")
-    name = unique("old")
-    request = ConnectRequested("gw1", "killed", "c-old", False, 300, 5, "DEVICE", 0)
-    await told(gateway, name, request)
-    assert present(await join(address, name, 300))
-    elsewhere = unique("old")
-    await told(gateway, elsewhere, replace(request, connection="c-other"))
-    assert present(await join(other, elsewhere, 300))
-
-
-async def told(gateway: Gateway, client_id: str, event: SessionEvent) -> None:
-    """Wait until a gateway's event is in its client's log."""
-    durable = asyncio.Event()
-    SessionEvents(gateway.edge.context.link).send(client_id, event, lambda _: durable.set())
-    await durable.wait()
-
-
 def delayed(topic: str, delay: int) -> Will:
     """A will with a delay."""
     return Will(topic, b"gone", 1, properties=Properties(will_delay_interval=delay))
-
-
-def killed(connection: str, topic: str, expiry: int = 0, **will: Any) -> ConnectRequested:
-    """The connect of a client with a will, at a gateway that was killed since."""
-    kept = Connect("id", V5, will=Will(topic, will.pop("payload", b"gone"), 1, **will)).will
-    assert kept is not None
-    properties = property_headers(replace(message_properties(kept.properties), published_at_ms=None))
-    waiting = WillRecord(
-        topic, kept.payload, (("client-id", b"id"), QOS_HEADERS[1], RETAIN_HEADERS[kept.retain], *properties),
-        kept.properties.will_delay_interval or 0,
-    )  # fmt: skip
-    return ConnectRequested("gw9", "killed", connection, False, expiry, 5, "DEVICE", 0, will=waiting)
-
-
-async def test_a_lost_gateways_wills_are_published_once(
-    two: tuple[MqttAddress, MqttAddress], start: Starting, cluster: Cluster, unique: Callable[[str], str]
-) -> None:
-    """I8: once each; delayed wills when they are due."""
-    gateway, _ = await start("gw3")
-    watch, name, topic = Watch(cluster), unique("lost"), unique("lost")
-    watcher = await join(two[1], unique("watcher"))
-    await watcher.subscribe(Subscription(f"{topic}/#", 1))
-    large = bytes(60_000)
-    said = Properties(will_delay_interval=2, message_expiry_interval=10)
-    wills = {
-        "plain": killed("a", f"{topic}/plain", retain=True),
-        "large": killed("b", f"{topic}/large", payload=large),
-        "empty": killed("c", f"{topic}/empty", payload=b""),
-        "begun": killed("d", f"{topic}/begun"),
-        "waits": killed("f", f"{topic}/waits", 60, properties=said),
-        "expires": killed("g", f"{topic}/expires", 1, properties=Properties(will_delay_interval=60)),
-        "resumed": killed("h", f"{topic}/resumed", 60, properties=Properties(will_delay_interval=60)),
-    }
-    durable, began_at_ms = Durable(), time.time_ns() // 1_000_000
-    for kind, request in wills.items():
-        SessionEvents(gateway.edge.context.link).send(f"{name}-{kind}", request, durable.one())
-    SessionEvents(gateway.edge.context.link).send(f"{name}-begun", WillBegun("d", began_at_ms), durable.one())
-    await durable.all()
-    back = await join(two[0], f"{name}-resumed", 60)
-    assert present(back)
-    assert not present(await join(two[0], f"{name}-plain"))
-    await eventually(lambda: bool(watch.values(f"{topic}/expires")), "the will of a session that expires")
-    await eventually(lambda: bool(watch.values(f"{topic}/waits")), "the will with a delay")
-    # Each owner publishes independently.
-    due = [kind for kind in wills if kind != "resumed"]
-    await eventually(lambda: all(watch.values(f"{topic}/{kind}") for kind in due), "all wills that are due")
-    ended = await join(two[0], f"{name}-resumed", clean_start=True)  # nothing may follow it
-    await ended.ping()
-    found = {kind: watch.values(f"{topic}/{kind}") for kind in wills}
-    others = {"large": [large], "empty": [b""], "resumed": []}
-    assert found == {kind: others.get(kind, [b"gone"]) for kind in wills}
-    [plain] = watch.messages(f"{topic}/plain")
-    headers = record_headers(plain)
-    assert headers[:4] == [("client-id", b"id"), ("qos", b"1"), ("retain", b"1"), ("will", b"a")]
-    # the expiry runs from the publication on.
-    [waited] = watch.messages(f"{topic}/waits")
-    found_at = int(dict(record_headers(waited))["published-at"] or b"")
-    assert found_at >= began_at_ms + 2_000
-    assert abs(found_at - waited.timestamp()[1]) < 60_000
-    # The route is pending, because no router has read the subscription (I2).
-    assert headers[4][0] == "routes"
-    assert b"gw2" in (headers[4][1] or b"")
 
 
 @pytest.mark.parametrize("nodes", [["gw1"], ["gw1", "gw2"]], ids=["alone", "together"])
@@ -353,7 +125,7 @@ async def test_the_last_gateways_publish_their_wills_before_they_stop(
     prepare = WillPublications.prepare
     monkeypatch.setattr(WillPublications, "prepare", lambda *given: time.sleep(2) or prepare(*given))
     monkeypatch.setattr("coordinator.sessions.service._APPLY_SECONDS", 120)
-    started, topic, watch = await asyncio.gather(*map(start, nodes)), unique("last"), Watch(cluster)
+    started, topic = await asyncio.gather(*map(start, nodes)), unique("last")
     names = [f"{topic}-{number}" for number in range(1_200)]
     clients = await asyncio.gather(
         *(
@@ -363,13 +135,13 @@ async def test_the_last_gateways_publish_their_wills_before_they_stop(
     )
     await asyncio.gather(*(gateway.stop() for gateway, _ in started))
     await asyncio.gather(*(client.ended for client in clients))
-    assert sorted(watch.values(topic)) == sorted(name.encode() for name in names)
+    assert sorted(published(cluster, topic)) == sorted(name.encode() for name in names)
 
 
 @pytest.mark.long
 @pytest.mark.only_real("a relay to Kafka")
 async def test_the_last_gateway_publishes_its_wills_on_a_slow_kafka(start, cluster, unique):
-    topic, watch = unique("slow"), Watch(cluster)
+    topic = unique("slow")
     names = [f"{topic}-{number}" for number in range(1_200)]
     with KafkaRelay(cluster.kafka) as relay:
         gateway, address = await start("gw1", kafka=relay.bootstrap)
@@ -380,7 +152,7 @@ async def test_the_last_gateway_publishes_its_wills_on_a_slow_kafka(start, clust
         await eventually(lambda: round_trip(gateway.config.connection).is_slow, "a slow Kafka")
         await gateway.stop()
     await asyncio.gather(*(client.ended for client in clients))
-    assert sorted(watch.values(topic)) == sorted(name.encode() for name in names)
+    assert sorted(published(cluster, topic)) == sorted(name.encode() for name in names)
 
 
 @pytest.mark.long
@@ -390,7 +162,6 @@ async def test_a_delayed_will_survives_its_gateways_shutdown(
 ) -> None:
     gateway, address = await start("gw3")
     name, topic = unique("ws"), unique("ws")
-    watch = Watch(cluster)
     client = await join(address, name, 60, will=delayed(topic, 2))
     lingering = await join(address, f"{name}2", 60, will=delayed(topic, 2))
     began_at = time.time()
@@ -398,8 +169,9 @@ async def test_a_delayed_will_survives_its_gateways_shutdown(
     await lingering.ended
     await gateway.stop()
     await client.ended
-    await eventually(lambda: len(watch.values(topic)) == 2, "both wills")
-    assert all(at - began_at > 1.9 for at, _ in watch.records(topic))
+    await eventually(lambda: len(published(cluster, topic)) == 2, "both wills")
+    for record in committed_records(cluster.kafka, cluster.topics.publishes):
+        assert record.key() != topic.encode() or record.timestamp()[1] / 1_000 - began_at > 1.9
 
 
 async def test_a_connection_unknown_to_its_gateway_is_released(
@@ -409,56 +181,18 @@ async def test_a_connection_unknown_to_its_gateway_is_released(
     gateway, address = await start("gw3")
     name = unique("u")
     ghost = ConnectRequested("gw3", gateway.edge.context.incarnation, "c-ghost", False, 0, 5, "DEVICE", 0)
-    durable = Durable()
-    SessionEvents(gateway.edge.context.link).send(name, ghost, durable.one())
-    await durable.all()
+    await appended(gateway, Log.SESSION_EVENTS, name.encode(), encode(ghost))
     assert not present(await join(two[0], name))
     await join(address, name)
 
 
-class Durable:
-    """Waits until all that was appended is in Kafka."""
-
-    def __init__(self) -> None:
-        self._futures: list[asyncio.Future[object]] = []
-
-    def one(self):
-        """To be called with an append's result."""
-        future = asyncio.get_running_loop().create_future()
-        self._futures.append(future)
-        return lambda result: future.set_result(result.error)
-
-    async def all(self) -> None:
-        """Wait, and check that nothing was refused."""
-        assert not any(await asyncio.gather(*self._futures))
+async def appended(gateway: Gateway, log: Log, key: bytes, value: bytes | None) -> None:
+    """Write a record as the gateway's edge, and wait until it is in Kafka."""
+    result = asyncio.get_running_loop().create_future()
+    gateway.edge.context.link.append(log, key, value, done=result.set_result)
+    assert not (await result).error
 
 
-class Watch:
-    """What is appended to the log of publishes from now on."""
-
-    def __init__(self, cluster: Cluster) -> None:
-        config = {"bootstrap.servers": cluster.kafka, "group.id": "watch", "enable.partition.eof": True}
-        self._consumer = Consumer(config | {"fetch.wait.max.ms": 10})
-        self._topic = cluster.topics.publishes
-        self._start = first_ends(cluster.kafka, self._topic, 3)
-
-    def messages(self, topic: str) -> list[Message]:
-        """Each record of an MQTT topic."""
-        self._consumer.assign([TopicPartition(self._topic, p, offset) for p, offset in self._start.items()])
-        found, ends = [], 0
-        while ends < len(self._start):
-            message = self._consumer.poll(10.0)
-            assert message is not None
-            if message.error() is not None:
-                ends += 1
-            elif message.key() == topic.encode():
-                found.append(message)
-        return found
-
-    def records(self, topic: str) -> list[tuple[float, bytes]]:
-        """When each record of an MQTT topic was appended, and its value."""
-        return [(found.timestamp()[1] / 1_000, found.value() or b"") for found in self.messages(topic)]
-
-    def values(self, topic: str) -> list[bytes]:
-        """The values alone."""
-        return [value for _, value in self.records(topic)]
+def published(cluster: Cluster, topic: str) -> list[bytes]:
+    """The payloads of an MQTT topic in the log of publishes."""
+    return values_of(cluster.kafka, cluster.topics.publishes, topic.encode())

@@ -2,8 +2,10 @@
 
 import pytest
 
-from contracts.command_answer import DONE, CommandAnswer
-from contracts.session_event import (
+from coordinator.sessions.effects import Answer, Disconnect, Effect, Reply, Store, Subscribe, Unsubscribe
+from coordinator.sessions.ownership import Ownership
+from sluicemq.contracts.command_answer import DONE, CommandAnswer
+from sluicemq.contracts.session_event import (
     ADMINISTRATIVE_ACTION,
     CHANGE,
     CLEAR,
@@ -14,8 +16,6 @@ from contracts.session_event import (
     SessionEvent,
     Subscription,
 )
-from coordinator.sessions.effects import Answer, Disconnect, Effect, Reply, Store, Subscribe, Unsubscribe
-from coordinator.sessions.ownership import Ownership
 from tests.coordinator.sessions.test_ownership import (
     ID,
     app,
@@ -65,10 +65,6 @@ CASES: dict[str, tuple[list[SessionEvent], list[str]]] = {
     ),
     "a will that waits goes out when its session is cleared": (
         [willing("a", expiry=60, delay=5), CLEARING, left("a")], ["will of a", "clear"]
-    ),
-    "the same where the node had begun to wait": (
-        [willing("a", expiry=60, delay=5), ended("a", will_delay=5), CLEARING, left("a")],
-        ["will of a", "clear"],
     ),
     "an APPLICATION is cleared": (
         [app("a"), ended("a"), CLEARING], ["topic goes at 600000", "done ()"]

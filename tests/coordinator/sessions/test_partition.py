@@ -6,17 +6,21 @@ from unittest.mock import Mock
 
 import pytest
 
-from contracts import session_record
-from contracts.kafka_topics import KafkaTopics
-from contracts.session_census import Census
-from contracts.session_event import (
+from coordinator.sessions.effects import Answer, Disconnect, Store, Subscribe, Unsubscribe
+from coordinator.sessions.losses import Loss
+from coordinator.sessions.ownership import Ownership
+from coordinator.sessions.partition import OwnedPartition
+from coordinator.subscriptions.tombstones import RecentTombstones
+from sluicemq.contracts import session_record
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.session_census import Census
+from sluicemq.contracts.session_event import (
     APPLICATION,
     DEVICE,
     NEVER,
     ConnectionEnded,
     ConnectRequested,
     DisconnectWanted,
-    ExchangeReleased,
     ExchangesChanged,
     Rejected,
     Subscribed,
@@ -24,12 +28,7 @@ from contracts.session_event import (
     Unsubscribed,
     encode,
 )
-from coordinator.sessions.effects import Answer, Disconnect, Store, Subscribe, Unsubscribe
-from coordinator.sessions.losses import Loss
-from coordinator.sessions.ownership import Ownership
-from coordinator.sessions.partition import OwnedPartition
-from coordinator.subscriptions.tombstones import RecentTombstones
-from kafkaio import Message
+from sluicemq.kafka_io import Message
 from tests.seeds import seeds
 
 HOLDER = ("gw1", "boot")
@@ -42,10 +41,18 @@ def decide(owned, *events):
     )
 
 
+def taken_over(stored=(), offset=0):
+    """A partition whose owner finds these records of sessions, and this committed offset."""
+    latest = {KafkaTopics().sessions: list(stored)}
+    takeover = Mock(
+        partition=0, latest=lambda topic: latest.get(topic, []), resume_offset=lambda *_, **__: offset
+    )
+    return OwnedPartition(takeover, KafkaTopics(), Ownership())
+
+
 @pytest.fixture
 def owned():
-    takeover = Mock(partition=0, latest=lambda _: [], resume_offset=Mock(return_value=0))
-    partition = OwnedPartition(takeover, KafkaTopics(), Ownership())
+    partition = taken_over()
     decide(partition, ConnectRequested(*HOLDER, "c1", False, 60, 5, DEVICE, 0))
     return partition
 
@@ -142,11 +149,8 @@ def test_restored_subscriptions_are_decoded_when_their_session_is_used(use, capl
     }
     values = {key: session_record.encode(value) for key, value in (values | {b"id": session}).items()}
     values |= {b"id\0gone": None, b"id\0damaged": b'{"filter":\0}'}
-    stored = {KafkaTopics().sessions: [Message(key=key, value=value) for key, value in values.items()]}
-    takeover = Mock(
-        partition=0, latest=lambda topic: stored.get(topic, []), resume_offset=Mock(return_value=0)
-    )
-    owned = OwnedPartition(takeover, KafkaTopics(), ownership := Ownership())
+    owned = taken_over([Message(key=key, value=value) for key, value in values.items()])
+    ownership = owned.ownership
     assert ownership.returns.may_have_messages("id")
     assert not caplog.text
     if use == "resume":
@@ -179,11 +183,7 @@ def test_only_idle_sessions_stay_encoded_and_they_behave_like_the_others(is_reve
     stored = [Message(key=key, value=session_record.encode(record)) for key, record in records.items()]
 
     def load():
-        latest = {KafkaTopics().sessions: stored[:: -1 if is_reversed else 1]}
-        takeover = Mock(
-            partition=0, latest=lambda topic: latest.get(topic, []), resume_offset=Mock(return_value=0)
-        )
-        return OwnedPartition(takeover, KafkaTopics(), Ownership()).ownership
+        return taken_over(stored[:: -1 if is_reversed else 1]).ownership
 
     lazy = load()
     assert [name for name, session in sorted(lazy._sessions._records.items()) if type(session) is bytes] == [
@@ -207,25 +207,19 @@ def test_deferred_bookkeeping_survives_a_crash_at_any_point(seed):
     chance, stored, log, committed, open_ids, written = random.Random(seed), {}, [], 0, set(), 0
 
     def load():
-        latest = {KafkaTopics().sessions: [Message(key=key, value=value) for key, value in stored.items()]}
-        takeover = Mock(partition=0, latest=lambda topic: latest.get(topic, []))
-        takeover.resume_offset.return_value = committed
-        return OwnedPartition(takeover, KafkaTopics(), Ownership())
+        return taken_over([Message(key=key, value=value) for key, value in stored.items()], committed)
 
     owned = load()
     log.append(ConnectRequested(*HOLDER, "c1", False, 60, 5, DEVICE, 0))
     for _ in range(300):
         number = chance.randint(1, 3)
         begun = ExchangesChanged("c1", confirmed=(number,))
-        log.append(ExchangeReleased("c1", number) if number in open_ids else begun)
+        log.append(ExchangesChanged("c1", released=(number,)) if number in open_ids else begun)
         open_ids ^= {number}
         effects = decide(owned, *log[owned.next_offset :])
         is_deferred = owned.defer(effects)
         assert is_deferred == bool(committed), "only the CONNECT is awaited"
-        exchanges = {
-            exchange.packet_id: exchange.state for exchange in owned.ownership._inbound["id"].values()
-        }
-        assert exchanges == dict.fromkeys(open_ids, "confirmed")
+        assert set(owned.ownership.inbound("id")) == open_ids
         if not is_deferred or chance.random() < 0.1:
             for effect in owned.to_commit([] if is_deferred else effects):
                 if isinstance(effect, Store):

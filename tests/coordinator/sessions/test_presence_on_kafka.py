@@ -7,20 +7,19 @@ from contextlib import closing
 
 import pytest
 
-from contracts import publish_record
-from contracts.presence_record import topic_of
 from coordinator.sessions.presence_publications import PresencePublications
 from coordinator.subscriptions.pending_routes import PendingRoutes, RoutesTooLargeError
 from edge.mqtt.packets import Subscription
-from identity.answers import Rules
-from identity.credentials import BasicCredentials
-from identity.database import open_database
-from identity.passwords import hash_password
-from identity.stored_credentials import StoredCredentials
-from kafkaio.clients import new_producer
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
+from sluicemq.contracts import publish_record
+from sluicemq.contracts.presence_record import topic_of
 from sluicemq.formats.system_topics import PRESENCE
+from sluicemq.identity.answers import Rules
+from sluicemq.identity.credentials import BasicCredentials
+from sluicemq.identity.database import open_database
+from sluicemq.identity.passwords import hash_password
+from sluicemq.identity.stored_credentials import StoredCredentials
+from sluicemq.kafka_io.clients import new_producer
+from tests.coordinator.intake.test_inbox import committed
 from tests.coordinator.sessions.test_cluster import join
 from tests.live.peers import eventually
 
@@ -28,12 +27,10 @@ pytestmark = [pytest.mark.integration, pytest.mark.simulated]
 
 
 def published(cluster, client_id):
-    topic, key = cluster.topics.publishes, topic_of(client_id).encode()
     return [
-        publish_record.decode(key, record.value(), record.headers())
-        for partition, end in Offsets(cluster.kafka, committed=False).ends(topic).items()
-        for record in RangeReader(cluster.kafka).records(topic, partition, 0, end)
-        if record.key() == key
+        record
+        for record in committed(cluster, cluster.topics.publishes)
+        if record.topic == topic_of(client_id)
     ]
 
 

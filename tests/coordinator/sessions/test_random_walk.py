@@ -8,16 +8,27 @@ Presence is postponed at random. It reports every grant and end once and in orde
 stored session after every transaction, and with the gateways at the end.
 """
 
-import math
 import random
 from collections import Counter, deque
 from dataclasses import dataclass, field, replace
 
 import pytest
 
-from contracts.application_progress import Progress
-from contracts.presence_record import PresenceChange
-from contracts.session_event import (
+from coordinator.sessions.effects import (
+    Answer,
+    Disconnect,
+    Effect,
+    PublishPresence,
+    PublishWill,
+    RemoveTopic,
+    Store,
+    StoreRemoval,
+)
+from coordinator.sessions.ownership import Ownership, Process
+from coordinator.sessions.presence import RETRY_MS
+from sluicemq.contracts.application_progress import Progress
+from sluicemq.contracts.presence_record import PresenceChange
+from sluicemq.contracts.session_event import (
     APPLICATION,
     CHANGE,
     CLEAR,
@@ -35,20 +46,8 @@ from contracts.session_event import (
     Subscribed,
     Subscription,
 )
-from contracts.session_record import CONNECTED, SessionRecord, decode_key
-from contracts.will_record import Will
-from coordinator.sessions.effects import (
-    Answer,
-    Disconnect,
-    Effect,
-    PublishPresence,
-    PublishWill,
-    RemoveTopic,
-    Store,
-    StoreRemoval,
-)
-from coordinator.sessions.ownership import Ownership, Process
-from coordinator.sessions.presence import RETRY_MS
+from sluicemq.contracts.session_record import CONNECTED, SessionRecord, decode_key
+from sluicemq.contracts.will_record import Will
 from tests.seeds import seeds
 
 ID = "id"
@@ -178,9 +177,7 @@ class World:
         self.now = 1
         self.log: deque[SessionEvent] = deque()
         self.stored: dict[bytes, object] = {}
-        upgraded_at = (0, 100_000, math.inf, 0)[seed % 4]
-        self.record_format = lambda: 3 if self.now > upgraded_at else 2
-        self.owner = Ownership(REMOVAL_DELAY_MS, has_presence=True, record_format=self.record_format)
+        self.owner = Ownership(REMOVAL_DELAY_MS, has_presence=True)
         self.gateways = {node: Gateway(node, f"{node}-0") for node in ("gw1", "gw2", "gw3")}
         self.dead: list[Process] = []
         self.oracle = Oracle()
@@ -314,7 +311,7 @@ class World:
         choice = self.random.random()
         if choice < 0.05:
             self.now += 1
-            self.owner = Ownership(REMOVAL_DELAY_MS, has_presence=True, record_format=self.record_format)
+            self.owner = Ownership(REMOVAL_DELAY_MS, has_presence=True)
             for key, record in self.stored.items():
                 self.owner.restore(*decode_key(key), record)  # type: ignore[arg-type]
             for client_id, due_at_ms in self.removals.items():

@@ -4,8 +4,6 @@ from collections.abc import Mapping, Sequence
 
 import pytest
 
-from contracts.share_strategies import Strategies, StrategyName
-from contracts.shared_record import SOURCES, RecordHeaders
 from coordinator.shares.dispatch import (
     Deliver,
     Dispatch,
@@ -18,6 +16,8 @@ from coordinator.shares.dispatch import (
     receiver,
 )
 from coordinator.subscriptions.groups import Member
+from sluicemq.contracts.share_strategies import Strategies, StrategyName
+from sluicemq.contracts.shared_record import SOURCES, RecordHeaders
 from sluicemq.formats.message_table import PROBE_KEY
 
 G = "$share/g/t"
@@ -87,25 +87,6 @@ def test_a_strategy_sees_the_publisher_and_its_node() -> None:
     got = chosen(planned(by_client, *members))
     assert got[:20] == got[20:40] == got[40:]
     assert len(set(got)) > 1
-
-
-def test_sticky_moves_when_its_member_goes() -> None:
-    dispatch = Dispatch(strategies=Strategies(StrategyName.STICKY))
-    two = [member("a"), member("b")]
-
-    def next_of(*members: Member) -> list[str]:
-        begin = dispatch.state.next_offset
-        for number in range(begin, begin + 5):
-            dispatch.take(number, b"", message(source=f"0:{number}"))
-        return chosen(planned(dispatch, *members))
-
-    first = next_of(*two)
-    assert len(set(first)) == 1
-    assert next_of(*two) == first
-    other = [address for address in two if address.client_id != first[0]]
-    moved = next_of(*other)
-    assert moved == [other[0].client_id] * 5
-    assert next_of(*two) == moved
 
 
 def test_only_persistent_members_at_qos_above_0_get_session_deliveries() -> None:

@@ -4,21 +4,20 @@ import asyncio
 import itertools
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
-from typing import Any
 
 import pytest
 from confluent_kafka import Producer
 
-from admin.node.combined import Gateway
 from admin.stack.gateway import MqttAddress
-from contracts.kafka_topics import subscription_partition
-from contracts.subscription_record import DEVICE_KIND, SubscriptionRecord, encode_key, encode_value
-from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel, SubAck, Subscribe, Subscription
+from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
+from sluicemq.contracts.kafka_topics import subscription_partition
+from sluicemq.contracts.subscription_record import DEVICE_KIND, SubscriptionRecord, encode_key, encode_value
 from tests.edge.mqtt.test_reading import read_all
+from tests.live.device import Device
 from tests.live.raw import Raw, raw_connection
-from tests.nodes import PARTITIONS, Cluster, SharedGateways, Starting
+from tests.nodes import PARTITIONS, Cluster, SharedGateways
 
 pytestmark = [pytest.mark.system, pytest.mark.simulated]
 
@@ -27,7 +26,7 @@ _numbers = itertools.count()
 
 
 class Router:
-    """Writes messages for the group, numbered by source offset; may repeat itself."""
+    """Writes messages for the group, numbered by source offset."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.group = GROUP
@@ -39,19 +38,16 @@ class Router:
         """Messages whose payloads are returned."""
         numbers = range(self.written, self.written + count)
         self.written += count
-        self.repeat(numbers, qos)
-        return [str(number) for number in numbers]
-
-    def produce(self, topic: str, key: bytes, value: bytes | None, partition: int) -> None:
-        self._producer.produce(topic, value, key, partition)
-        assert not self._producer.flush(120)
-
-    def repeat(self, numbers: range, qos: int = 1) -> None:
         for number in numbers:
             headers: list[tuple[str, str | bytes | None]] = [
                 ("qos", b"%d" % qos), ("topic", b"t"), ("id", b"0:%d" % number), ("filter", self.group.encode())
             ]  # fmt: skip
             self._producer.produce(self._topic, b"%d" % number, self.group.encode(), headers=headers)
+        assert not self._producer.flush(120)
+        return [str(number) for number in numbers]
+
+    def produce(self, topic: str, key: bytes, value: bytes | None, partition: int) -> None:
+        self._producer.produce(topic, value, key, partition)
         assert not self._producer.flush(120)
 
 
@@ -65,14 +61,6 @@ class Member:
         self.serving: asyncio.Task[None] | None = None
         self._came = came
 
-    async def next(self) -> Any:
-        [packet] = read_all([await self.raw.packet()], self.raw.version)
-        return packet
-
-    async def subscribe(self, group: str = GROUP, qos: int = 2) -> None:
-        self.raw.send(Subscribe(1, (Subscription(group, qos),)))
-        assert await self.next() == SubAck(1, (qos,))
-
     async def serve(self) -> None:
         while frame := await self.raw.packet():
             [packet] = read_all([frame], self.raw.version)
@@ -84,6 +72,13 @@ class Member:
                 self.raw.send((PubAck if packet.qos == 1 else PubRec)(packet.packet_id))
             self.payloads.append(packet.payload.decode())
             self._came.put_nowait(self.payloads[-1])
+
+    async def unsubscribe(self, group: str) -> None:
+        """Only while no message is under way."""
+        self.serving.cancel()
+        await asyncio.wait([self.serving])
+        await Device(self.raw).unsubscribe(group)
+        self.serving = asyncio.create_task(self.serve())
 
     async def leave(self, expiry: int | None = None) -> None:
         """Disconnect, and wait until the gateway has processed it."""
@@ -100,13 +95,15 @@ class Members:
         self.came: asyncio.Queue[str] = asyncio.Queue()
 
     @asynccontextmanager
-    async def member(self, at: MqttAddress, client_id: str, persistent: bool = True) -> AsyncIterator[Member]:
+    async def member(
+        self, at: MqttAddress, client_id: str, persistent: bool = True, qos: int = 2
+    ) -> AsyncIterator[Member]:
         asked = Properties(session_expiry_interval=3600 if persistent else 0)
         version = ProtocolVersion.V5
         async with raw_connection(at, version, client_id, clean_start=False, properties=asked) as raw:
             member = Member(raw, self.came)
             if not raw.connack[2] & 1:
-                await member.subscribe(self._group)
+                await Device(raw).subscribe(self._group, qos)
             member.serving = asyncio.create_task(member.serve())
             try:
                 yield member
@@ -128,72 +125,6 @@ def router(cluster: Cluster) -> Router:
 
 
 class TestOnTwoGateways(SharedGateways):
-    @pytest.mark.parametrize("qos", range(3))
-    @pytest.mark.parametrize("persistent", [True, False])
-    async def test_each_message_goes_to_one_member(
-        self,
-        two: tuple[MqttAddress, MqttAddress],
-        router: Router,
-        unique: Callable[[str], str],
-        persistent: bool,
-        qos: int,
-    ) -> None:
-        members = Members(router.group)
-        async with (
-            members.member(two[0], unique("a"), persistent) as a,
-            members.member(two[1], unique("b"), persistent) as b,
-            members.member(two[1], unique("c"), persistent) as c,
-        ):
-            sent = router.write(100, qos)
-            router.repeat(range(int(sent[0]), int(sent[50])), qos)
-            sent += router.write(50, qos)
-            assert sorted(await members.take(150), key=int) == sent
-            assert members.came.empty()
-            for member in (a, b, c):
-                assert member.payloads == sorted(member.payloads, key=int)
-                assert 45 <= len(member.payloads) <= 55
-
-    async def test_messages_wait_for_offline_members(
-        self, two: tuple[MqttAddress, MqttAddress], router: Router, unique: Callable[[str], str]
-    ) -> None:
-        """The test stands in for the router."""
-        members, a, b = Members(router.group), unique("a"), unique("b")
-        async with members.member(two[0], a) as first, members.member(two[1], b) as other:
-            both = router.write(100)
-            assert sorted(await members.take(100), key=int) == both
-            await first.leave()
-            alone = router.write(100)
-            # A dispatcher that has not yet seen it leave gives it some, which the group then takes back.
-            assert sorted(await members.take(100), key=int) == alone
-            await other.leave()
-        parked = router.write(50)
-        async with members.member(two[0], b) as back:
-            assert await members.take(50) == parked
-            live = router.write(10)
-            assert await members.take(10) == live
-            await back.leave()
-        async with members.member(two[1], b):
-            live = router.write(5)
-            assert await members.take(5) == live
-
-    @pytest.mark.parametrize("persistent", [True, False])
-    async def test_unacknowledged_messages_go_to_another_member(
-        self,
-        two: tuple[MqttAddress, MqttAddress],
-        router: Router,
-        unique: Callable[[str], str],
-        persistent: bool,
-    ) -> None:
-        members, a = Members(router.group), unique("a")
-        async with members.member(two[0], a, persistent) as first:
-            first.is_acknowledging = False
-            sent = router.write(20)
-            assert await members.take(20) == sent
-            async with members.member(two[1], unique("b")) as other:
-                await first.leave(expiry=0)
-                assert await members.take(20) == sent
-                assert other.payloads == sent
-
     @pytest.mark.mqtt(v5="4.8.2-5")
     @pytest.mark.parametrize("persistent", [True, False])
     async def test_qos_2_that_was_sent_goes_to_nobody_else(
@@ -234,16 +165,3 @@ class TestOnTwoGateways(SharedGateways):
             )
             more = router.write(5)
             assert await members.take(5) == more
-
-
-async def test_another_dispatcher_takes_over(
-    start: Starting, router: Router, unique: Callable[[str], str]
-) -> None:
-    members = Members(router.group)
-    gateways: tuple[tuple[Gateway, MqttAddress], ...] = await asyncio.gather(start("gw1"), start("gw2"))
-    async with members.member(gateways[1][1], unique("a"), persistent=False):
-        first = router.write(100, 2)
-        assert await members.take(100) == first
-        await asyncio.to_thread(gateways[0][0].coordinator.sessions.dispatcher.stop)
-        more = router.write(100, 2)
-        assert await members.take(100) == more

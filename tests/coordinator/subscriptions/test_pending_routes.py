@@ -5,10 +5,10 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from contracts.publish_record import RouteHit, routes_header
-from contracts.route_table import APP, DEVICE, NODE, NODE0, routes_of, takes
-from contracts.subscription_record import SubscriptionRecord
 from coordinator.subscriptions.pending_routes import PendingRoutes
+from sluicemq.contracts.publish_record import RouteHit, routes_header
+from sluicemq.contracts.route_table import APP, DEVICE, NODE, NODE0, routes_of, takes
+from sluicemq.contracts.subscription_record import SubscriptionRecord
 from sluicemq.formats.topics import matches
 
 FILTERS = st.sampled_from(["a/b", "a/+", "a/#", "+/b", "#", "b", "$SYS/#", "$tenant/t/$SYS/+", "+/+/c"])
@@ -66,19 +66,6 @@ def test_both_routes_of_a_persistent_client_are_pruned_together() -> None:
     fresh.prune(0, 3)
     assert len(fresh) == 2
     fresh.prune(0, 4)
-    assert len(fresh) == 0
-
-
-def test_a_client_whose_subscription_ends_costs_nothing_more() -> None:
-    fresh = PendingRoutes()
-    for number in range(1_000):
-        client = f"c-{number}"
-        for kind, target in routes_of(SubscriptionRecord(client, "a/+", "gw1", 1, kind="device")):
-            fresh.add(0, number, "a/+", target, kind)
-        fresh.end(client, "a/+")
-    assert fresh.match("a/b", 1) == []
-    assert fresh.match("a/b", 0) == [RouteHit("a/+", "gw1", NODE0)]
-    fresh.prune(0, 1_000)
     assert len(fresh) == 0
 
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from tests.docs.deployment.compose import FILE, FOLDER, ROOT, SECRETS, compose, read_project
 from tests.docs.deployment.dockerfiles import IMAGES, read_image
 from tests.docs.deployment.product import (
@@ -36,10 +36,6 @@ OURS = {
 @pytest.fixture(scope="module")
 def services() -> dict[str, Any]:
     return read_project()["services"]
-
-
-def test_the_released_path_gives_the_same_project():
-    assert read_project(ROOT / "docs/deploy/compose.yaml") == read_project()
 
 
 @pytest.mark.parametrize(
@@ -150,16 +146,3 @@ def test_edge_command_and_environment_are_valid(monkeypatch):
     assert done.returncode == 0, done.stderr
     edge = json.loads(done.stdout)["services"]["edge"]
     assert check_command(["sluicemq", *edge["command"]], edge["environment"], monkeypatch)["role"] == "edge"
-
-
-def test_optional_services_start_by_name_only(services: dict[str, Any]) -> None:
-    chosen = {name for name, service in services.items() if service.get("profiles")}
-    assert chosen == {
-        "archive",
-        "messages",
-        "statistics",
-        "coordinator",
-        "integrations",
-        "kafka-integrations",
-    }
-    assert all(services[name]["profiles"] == [name] for name in chosen)

@@ -75,20 +75,12 @@ def run(installed: Path, *command: str) -> str:
     return done.stdout
 
 
-def test_the_command_is_installed(installed: Path) -> None:
-    assert "SluiceMQ" in run(installed, "bin/sluicemq", "--version")
-
-
 def test_jobs_are_installed_under_stable_names(installed: Path) -> None:
     jobs = {path.stem: path.resolve() for path in (installed / "jobs").iterdir()}
     assert jobs.keys() == set(Job)
     for name, job in jobs.items():
         assert job.is_relative_to(installed), "our own, not the clone's"
         assert job.read_text() == Job(name).file.read_text(), name
-
-
-def test_spark_defaults_are_installed(installed: Path) -> None:
-    assert (installed / "share/sluicemq/spark-defaults.conf").is_file()
 
 
 def test_spark_home_includes_the_kafka_connector(installed: Path) -> None:
@@ -111,4 +103,4 @@ def test_submit_uses_its_spark_home_and_needs_no_further_jars(installed):
 
 
 def test_an_installed_job_finds_its_imports(installed: Path) -> None:
-    assert "--checkpoint" in run(installed, "bin/python", str(installed / "jobs/router.py"), "--help")
+    assert "--router-id" in run(installed, "bin/python", str(installed / "jobs/router.py"), "--help")

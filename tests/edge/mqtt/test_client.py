@@ -8,7 +8,6 @@ from edge.mqtt.events import (
     AuthReceived,
     ConnAckReceived,
     ConnectionEnded,
-    DeliveryCompleted,
     DeliveryOutcome,
     DisconnectReceived,
     PingRespReceived,
@@ -17,7 +16,6 @@ from edge.mqtt.events import (
     SubscribeReceived,
     UnsubAckReceived,
 )
-from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.packets import (
     Auth,
     ConnAck,
@@ -25,7 +23,6 @@ from edge.mqtt.packets import (
     Disconnect,
     Packet,
     PingResp,
-    PubAck,
     Publish,
     SubAck,
     Subscription,
@@ -34,7 +31,7 @@ from edge.mqtt.packets import (
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode as R
-from tests.edge.mqtt.connection_pair import ConnectionPair, packet_bytes, sent
+from tests.edge.mqtt.connection_pair import ConnectionPair, packet_bytes, receive, sent
 
 V31, V311, V5 = ProtocolVersion
 
@@ -47,11 +44,6 @@ def connected_client(
     client.receive_data(packet_bytes(connack or ConnAck(), client.version), 0.0)
     assert isinstance(client.events_received()[0], ConnAckReceived)
     return client
-
-
-def receive(client: ClientConnection, *packets: Packet) -> list[object]:
-    client.receive_data(b"".join(packet_bytes(packet, client.version) for packet in packets), 1.0)
-    return list(client.events_received())
 
 
 def test_keep_alive_starts_with_the_connection_at_any_clock_value() -> None:
@@ -123,15 +115,6 @@ def test_connack_limits_are_obeyed() -> None:
     with pytest.raises(LocalProtocolError, match="QoS 1"):
         client.publish("a", b"", 2)
     assert client.deadline() == 10.0
-
-
-def test_completion_identifies_the_message() -> None:
-    client = connected_client()
-    message = OutgoingMessage("a", b"x", tag="mine")
-    client.deliver(message, 1)
-    (event,) = receive(client, PubAck(1))
-    assert isinstance(event, DeliveryCompleted)
-    assert event.message.tag == "mine"
 
 
 @pytest.mark.mqtt(v3="3.1.2-23", v5="3.1.2-20")

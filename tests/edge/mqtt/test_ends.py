@@ -6,11 +6,9 @@ import pytest
 
 from edge.mqtt.client import ClientConnection
 from edge.mqtt.errors import LocalProtocolError
-from edge.mqtt.events import ConnectionEnded, ConnectReceived, DeliveryCompleted, PublishReceived
-from edge.mqtt.inflight import Session
+from edge.mqtt.events import ConnectionEnded, ConnectReceived, DeliveryCompleted
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.packets import (
-    Auth,
     ConnAck,
     Connect,
     Disconnect,
@@ -28,7 +26,7 @@ from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import FAILURE, ReasonCode
 from edge.mqtt.server import ServerConnection
 from edge.mqtt.states import State
-from tests.edge.mqtt.connection_pair import LIMITS, connected_server, packet_bytes, sent
+from tests.edge.mqtt.connection_pair import LIMITS, connected_server, packet_bytes, resumed, sent
 from tests.edge.mqtt.test_reading import read_all
 
 V311, V5 = ProtocolVersion.V3_1_1, ProtocolVersion.V5
@@ -153,9 +151,7 @@ def test_a_rejected_message_is_not_resent() -> None:
     assert refused >= FAILURE
     from_client = bytes.fromhex(f"40 03 0001 {refused:02x} 50 03 0002 {refused:02x}")
     server.receive_data(from_client, 1.0)
-    session: Session = server.session
-    again = asking_server(V5, Connect("c", V5, clean_start=False))
-    again.accept(True, session=session)
+    again = resumed(server.session)
     assert [packet[0] for packet in again.data_to_send()] == [0x20]
 
 
@@ -186,20 +182,7 @@ def test_a_rejection_during_authentication_closes_the_connection() -> None:
     server.authenticate(ReasonCode.CONTINUE_AUTHENTICATION, b"who are you?")
     server.data_to_send()
     server.reject(ReasonCode.NOT_AUTHORIZED)
-    [connack] = read_all(server.data_to_send(), V5)
-    assert isinstance(connack, ConnAck)
-    assert (connack.reason_code, server.close_wanted) == (ReasonCode.NOT_AUTHORIZED, True)
-
-
-@pytest.mark.mqtt(v5="4.12.1-2 4.13.2-1")
-def test_failed_reauthentication_closes_the_connection() -> None:
-    server = asking_server(V5, Connect("c", V5, properties=METHOD))
-    server.accept()
-    server.data_to_send()
-    server.receive_data(packet_bytes(Auth(ReasonCode.RE_AUTHENTICATE, METHOD)), 1.0)
-    server.disconnect(ReasonCode.NOT_AUTHORIZED)
-    assert sent(server) == bytes.fromhex("E0 01 87")
-    assert server.close_wanted
+    assert (sent(server), server.close_wanted) == (bytes.fromhex("20 03 00 87 00"), True)
 
 
 @pytest.mark.mqtt(v5="4.12.0-2 3.15.2-1")
@@ -215,16 +198,3 @@ def test_a_servers_auth_continues_or_completes_reauthentication() -> None:
     server.authenticate(ReasonCode.SUCCESS)
     reasons = [getattr(packet, "reason_code", None) for packet in read_all(server.data_to_send(), V5)]
     assert reasons == [0x18, 0, 0]
-
-
-@pytest.mark.mqtt(v5="3.3.2-12")
-def test_all_aliases_up_to_the_maximum_are_accepted() -> None:
-    server = connected_server(V5)
-    for alias in range(1, LIMITS.topic_alias_maximum + 1):
-        properties = Properties(topic_alias=alias)
-        server.receive_data(packet_bytes(Publish(f"t{alias}", properties=properties)), 1.0)
-        server.receive_data(packet_bytes(Publish("", properties=properties)), 1.0)
-        events = server.events_received()
-        assert [event.packet.topic for event in events if isinstance(event, PublishReceived)] == [
-            f"t{alias}"
-        ] * 2

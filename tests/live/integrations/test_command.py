@@ -11,15 +11,15 @@ import pytest
 
 from admin.stack.integrations import STARTED
 from admin.stack.supervisor import Part, Supervisor
-from contracts.kafka_topics import KafkaTopic
-from kafkaio.clients import new_producer
-from kafkaio.topics import create_topics
+from sluicemq.contracts.kafka_topics import KafkaTopic
+from sluicemq.kafka_io.clients import new_producer
+from sluicemq.kafka_io.topics import create_topics
 from tests.edge.integrations.systems import HttpEndpoint, url, written
 from tests.live.peers import eventually
 
 pytestmark = [pytest.mark.integration, pytest.mark.only_real("other programs")]
 
-COMMAND = [sys.executable, "-m", "admin", "integrate"]
+COMMAND = [sys.executable, "-m", "sluicemq", "integrate"]
 
 
 def test_the_check_tries_every_address(stack, tmp_path):

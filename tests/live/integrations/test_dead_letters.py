@@ -11,14 +11,14 @@ import pytest
 from admin.api.routes import dead_letters as routes
 from admin.cluster.cluster import ClusterSettings, open_cluster
 from admin.cluster.dead_letters import DeadLetter, DeadLetters
-from contracts import integration_session
-from contracts.dead_letter import Document
 from edge.mqtt.properties import Properties
-from identity.audit import AuditTrail
-from identity.database import open_database
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
-from kafkaio.writing import Record, Writer
+from sluicemq.contracts import integration_session
+from sluicemq.contracts.dead_letter import Document
+from sluicemq.identity.audit import AuditTrail
+from sluicemq.identity.database import open_database
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.writing import Record, Writer
 from tests.edge.integrations.systems import HttpEndpoint, OtherBroker, integrating, url
 from tests.live.peers import eventually
 
@@ -28,7 +28,15 @@ pytestmark = [pytest.mark.integration, pytest.mark.only_real("HTTP and other pro
 @pytest.fixture
 def command(stack):
     async def run(*arguments, status=0):
-        words = [sys.executable, "-m", "admin", "dead-letters", *map(str, arguments), "--kafka", stack.kafka]
+        words = [
+            sys.executable,
+            "-m",
+            "sluicemq",
+            "dead-letters",
+            *map(str, arguments),
+            "--kafka",
+            stack.kafka,
+        ]
         done = await asyncio.to_thread(subprocess.run, words, capture_output=True, text=True, timeout=120)
         assert done.returncode == status, done.stderr
         return done.stdout or done.stderr

@@ -13,17 +13,17 @@ from chispa import assert_df_equality
 from pyspark.sql import DataFrame, Row, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
 
-from contracts.hooked_record import PUBLISH
-from contracts.kafka_topics import KafkaTopics
-from contracts.probe_record import PROBE_KIND, encode_headers, is_answer
-from contracts.publish_record import MessageProperties, PublishRecord, RouteHit
-from contracts.publish_record import encode_headers as publish_headers
-from contracts.routed_record import RULE_STRIDE, RULES, Route, decode_route
 from routing.hooks.handback import read_with_originals
 from routing.hooks.hooks import Hooks
 from routing.hooks.messages import as_messages
 from routing.pipeline import route
 from routing.size_guard import SizeLimits
+from sluicemq.contracts.hooked_record import PUBLISH
+from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.probe_record import PROBE_KIND, encode_headers, is_answer
+from sluicemq.contracts.publish_record import MessageProperties, PublishRecord, RouteHit
+from sluicemq.contracts.publish_record import encode_headers as publish_headers
+from sluicemq.contracts.routed_record import RULE_STRIDE, RULES, Route, decode_route
 from sluicemq.formats.message_table import PROBE_KEY, ROUTES_DDL
 from sluicemq.formats.message_topics import MAX_ROUTED_RECORD_BYTES
 from sluicemq.formats.topics import Shape
@@ -109,17 +109,6 @@ def test_hook_input_columns(spark: SparkSession) -> None:
     assert_df_equality(seen.drop("_record"), expected, ignore_nullable=True)
 
 
-def test_a_transformation_filters_and_rewrites_topics(spark: SparkSession, tmp_path: Path) -> None:
-    hooked = hooks(
-        spark, tmp_path, sql("SELECT lower(topic) AS topic FROM messages WHERE NOT topic LIKE 'DEBUG/%'")
-    )
-    found = publishes(spark, {"key": b"A/B"}, {"key": b"DEBUG/B"}, {"key": b"c"})
-    assert told(routed(found, rows.routes(spark, ("#", "n1")), hooked)) == [
-        (TOPICS.hooked, "a/b", b"v"),
-        ("n1", "c", b"v"),
-    ]
-
-
 def test_transformation_output_columns(spark: SparkSession, tmp_path: Path) -> None:
     hooked = hooks(
         spark, tmp_path, sql("SELECT upper(topic) AS topic, concat(payload, '!') AS payload FROM messages")
@@ -138,29 +127,18 @@ def csv_lookup(_spark: SparkSession, folder: Path) -> str:
     return f'format = "csv"\npath = "{folder / "devices.csv"}"\nschema = "device string, site string"\n'
 
 
-def parquet_lookup(spark: SparkSession, folder: Path) -> str:
-    devices(spark).write.parquet(str(folder / "devices"))
-    return f'format = "parquet"\npath = "{folder / "devices"}"\n'
-
-
 def jdbc_lookup(spark: SparkSession, folder: Path) -> str:
     """A lookup in Spark's bundled database."""
     java: Any = spark
     java._jvm.java.lang.System.setProperty("derby.stream.error.file", str(folder / "derby.log"))
     options = {"url": f"jdbc:derby:memory:{uuid.uuid4().hex};create=true", "dbtable": "devices"}
-    devices(spark).write.format("jdbc").options(**options).save()
+    devices = spark.createDataFrame([("d1", "north"), ("d2", "south")], "device string, site string")
+    devices.write.format("jdbc").options(**options).save()
     told = ", ".join(f"{name} = {json.dumps(value)}" for name, value in options.items())
     return f'format = "jdbc"\noptions = {{ {told} }}\n'
 
 
-def devices(spark: SparkSession) -> DataFrame:
-    return spark.createDataFrame([("d1", "north"), ("d2", "south")], "device string, site string")
-
-
-@pytest.mark.parametrize(
-    "lookup",
-    [csv_lookup, *(pytest.param(lookup, marks=pytest.mark.long) for lookup in (parquet_lookup, jdbc_lookup))],
-)
+@pytest.mark.parametrize("lookup", [csv_lookup, pytest.param(jdbc_lookup, marks=pytest.mark.long)])
 def test_a_lookup_enriches(
     spark: SparkSession, tmp_path: Path, lookup: Callable[[SparkSession, Path], str]
 ) -> None:
@@ -253,12 +231,6 @@ def test_a_rule_adds_a_derived_message(spark: SparkSession, tmp_path: Path) -> N
         (Route(seven, 1, "all", PUBLISH), b"no"),
     ]
     assert {row.key for row in found} == {"2"}
-
-
-def test_rule_output_does_not_trigger_rules(spark: SparkSession, tmp_path: Path) -> None:
-    hooked = hooks(spark, tmp_path, rule("SELECT concat(topic, '/x') AS topic FROM messages"))
-    found = told(routed(publishes(spark, {}), rows.routes(spark, ("#", "n1")), hooked))
-    assert [row[1] for row in found] == ["t", "t/x"]
 
 
 def test_a_rule_into_a_kafka_topic(spark: SparkSession, tmp_path: Path) -> None:

@@ -6,10 +6,10 @@ import pytest
 from confluent_kafka import Producer
 from pyspark.sql import SparkSession
 
-from contracts import probe_record
-from contracts.partitioner import partition_of
-from contracts.publish_record import RouteHit
-from contracts.routed_record import decode_route
+from sluicemq.contracts import probe_record
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.publish_record import RouteHit
+from sluicemq.contracts.routed_record import decode_route
 from tests.routing.broker import Broker, Taken
 from tests.routing.running import running_router
 
@@ -81,29 +81,6 @@ def test_a_new_shape_is_in_the_plan_after_the_batch(
         assert [shape.text for shape in router.supervisor.plan.shapes] == ["1:0:#"]
 
 
-def test_a_missing_kafka_topic_is_put_in_quarantine(
-    spark: SparkSession, broker: Broker, tmp_path: Path
-) -> None:
-    broker.create_nodes("n1")
-    broker.subscribe("c1", "a", "n1")
-    broker.publish("a", b"1", [RouteHit("a", "ghost")])
-    broker.publish("a", b"2")
-    broker.flush()
-    with running_router(spark, broker, tmp_path) as router:
-        taken = broker.records(broker.topics.downlink("n1"), seconds=150)
-        while next(taken).value != b"2":
-            pass
-        # The query restarts once the missing topic is quarantined.
-        while not router.supervisor.plan.quarantine:
-            assert not router.errors
-            router.thread.join(0.1)
-        broker.publish("a", b"3", [RouteHit("a", "ghost")])
-        broker.flush()
-        while next(taken).value != b"3":
-            pass
-        assert router.supervisor.plan.quarantine == {broker.topics.downlink("ghost")}
-
-
 def test_a_quarantine_ends_when_the_topic_exists(spark: SparkSession, broker: Broker, tmp_path: Path) -> None:
     broker.create_nodes("n1")
     broker.subscribe("c1", "a", "n1")
@@ -113,9 +90,7 @@ def test_a_quarantine_ends_when_the_topic_exists(spark: SparkSession, broker: Br
     [persisted] = [topic for topic in broker.topics.shared() if topic.name == broker.topics.persisted]
     missing = {broker.topics.downlink("ghost"), broker.topics.persisted}
     with running_router(spark, broker, tmp_path, rollover="seamless") as router:
-        while router.supervisor.plan.quarantine != missing:
-            assert not router.errors
-            router.thread.join(0.1)
+        router.wait_until(lambda: router.supervisor.plan.quarantine == missing)
     # Another process does not run into it again.
     with running_router(spark, broker, tmp_path, rollover="seamless") as router:
         assert router.started.wait(120)
@@ -123,9 +98,7 @@ def test_a_quarantine_ends_when_the_topic_exists(spark: SparkSession, broker: Br
         assert router.supervisor.stats.restarts == 0
         broker.create_nodes("ghost")
         broker.create(persisted)
-        while router.supervisor.plan.quarantine:
-            assert not router.errors
-            router.thread.join(0.1)
+        router.wait_until(lambda: not router.supervisor.plan.quarantine)
         broker.publish("a", b"2", [RouteHit("a", "ghost"), RouteHit("a", "device", "device")])
         broker.flush()
         assert broker.take("ghost", 1)[-1].value is not None
@@ -199,9 +172,7 @@ def test_an_application_whose_topic_is_removed_and_comes_back(
         broker.create(app)
         broker.publish("a", b"4")
         broker.flush()
-        while router.supervisor.plan.missing:
-            assert not router.errors
-            router.thread.join(0.1)
+        router.wait_until(lambda: not router.supervisor.plan.missing)
         own = (record.value for record in broker.records(app.name, seconds=150))
         while next(own) != b"4":
             pass

@@ -6,11 +6,11 @@ from itertools import pairwise
 from pathlib import Path
 
 from admin.stack.embedded import Stack
-from contracts.ordering import DEFAULT_RULES
 from edge.gateway.settings.config import GatewayConfig
-from kafkaio.ordering import propose_rules
-from kafkaio.topics import create_topics
-from stores.tables import METADATA
+from sluicemq.contracts.ordering import DEFAULT_RULES
+from sluicemq.kafka_io.ordering import propose_rules
+from sluicemq.kafka_io.topics import create_topics
+from sluicemq.stores.tables import METADATA
 from tests.simulation import store, tenants
 from tests.simulation.cluster import KAFKA, Cluster, Layout
 from tests.simulation.kafka.broker import broker
@@ -82,6 +82,7 @@ class Supervisor:
     """What `Stack` needs of one. Each component has a single milestone: it is ready."""
 
     def __init__(self, cluster):
+        self.cluster = cluster
         self._parts = {"kafka": Server(broker, 12.0), "valkey": Server(store.server, 1.5)}
         self._parts |= {name: Program(cluster, name) for name in cluster.components}
         self.names = list(self._parts)

@@ -1,6 +1,6 @@
 """Faults that let messages bypass the hooks, or repeat what the hooks produce."""
 
-from bench.chaos.verdict import Guarantee
+from tests.chaos.verdict import Guarantee
 from tests.simulation.planted.fault import Edit, PlantedFault
 
 FAULTS = {
@@ -9,7 +9,7 @@ FAULTS = {
         description="Coordinators ignore that there are transformations, so copies have not passed them.",
         edits=[
             Edit(
-                "contracts.retained_view:RetainedView.take",
+                "sluicemq.contracts.retained_view:RetainedView.take",
                 "self.transformations = _digest(record)",
                 "pass",
             )

@@ -1,6 +1,6 @@
 """Faults in what a subscription, a change of it or a share group's member is owed."""
 
-from bench.chaos.verdict import Guarantee
+from tests.chaos.verdict import Guarantee
 from tests.simulation.planted.fault import Edit, PlantedFault
 
 FAULTS = {
@@ -9,7 +9,7 @@ FAULTS = {
         description="`LogBarrier` does not wait for the subscription log, so a publish lacks the newest routes.",
         edits=[
             Edit(
-                "kafkaio.barrier:LogBarrier._answered",
+                "sluicemq.kafka_io.barrier:LogBarrier._answered",
                 "in ends.items()}",
                 'in ends.items() if "subscriptions" not in _}',
             )
@@ -114,7 +114,7 @@ FAULTS = {
         ],
         violates={Guarantee.NO_LOSS, Guarantee.NO_DUPLICATES},
         needs=[{"racing_changes"}],
-        seed=16,
+        seed=17,
     ),
     "offline-member-keeps": PlantedFault(
         invariant="I19",

@@ -12,15 +12,16 @@ from confluent_kafka import Producer
 from admin.errors import AdminError
 from admin.integrations.kafka_check import check_kafka
 from admin.stack import kafka as embedded
-from configuration.integrations.kafka import ToKafka
-from contracts import state_record
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from kafkaio import KafkaConnection
 from sinks.integrations.job import STARTED
+from sluicemq.configuration.integrations.kafka import ToKafka
+from sluicemq.contracts import cluster_version, state_record
+from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.kafka_io import KafkaConnection
+from sluicemq.kafka_io.settings_log import SettingsLog
 from tests.job_process import kill_jvm
-from tests.library.messages import inbox
 from tests.routing.broker import Broker
 from tests.sinks.process import sink_process
+from tests.sluicemq.spark.messages import inbox
 
 pytestmark = pytest.mark.integration
 
@@ -55,6 +56,7 @@ def own(kafka, unique):
     topics = KafkaTopics(unique("t"))
     broker, needed = Broker(kafka.bootstrap, topics), (topics.publishes, topics.inbox, topics.states)
     broker.create(*(topic for topic in topics.shared(publish_partitions=3) if topic.name in needed))
+    SettingsLog(kafka.bootstrap, topics).write_version()
     return broker
 
 
@@ -120,6 +122,7 @@ class Scenario:
         found = (
             state_record.decode(record.key, record.value)
             for record in self.own.records_so_far(self.own.topics.states)
+            if record.key != cluster_version.KEY
         )
         return {record.name: record for record in found}[name]
 

@@ -3,25 +3,25 @@
 import json
 import random
 from collections import Counter
-from dataclasses import asdict, replace
+from dataclasses import asdict
 from unittest.mock import Mock
 
 import pytest
 
-from contracts.persisted_log import PartitionFold
-from contracts.persisted_record import EVENT, EventKind, Message, decode_all
-from contracts.probe_record import is_answer
-from contracts.retained_record import COPIES
-from contracts.routed_record import RULES, TOPIC, decode_route, encode_id
 from sinks.outcomes import decode_outcome
 from sinks.persisted import folding
 from sinks.persisted.cancelling import cancel_acknowledged
 from sinks.persisted.folding import FoldTask, fold_partitions
+from sluicemq.contracts.persisted_log import PartitionFold
+from sluicemq.contracts.persisted_record import EVENT, EventKind, Message, decode_all
+from sluicemq.contracts.probe_record import is_answer
+from sluicemq.contracts.retained_record import COPIES
+from sluicemq.contracts.routed_record import RULES, TOPIC, decode_route, encode_id
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.message_table import PROBE_KEY
-from stores import StoreUnavailableError
-from telemetry.drop_ranking import DropRanking
+from sluicemq.stores import StoreUnavailableError
+from sluicemq.telemetry.drop_ranking import DropRanking
 from tests.seeds import seeds
 from tests.sinks.persisted.rows import PARTITION, Row, arrow, event, listed, message, row
 
@@ -158,7 +158,7 @@ def test_every_transaction_equals_the_plain_fold_of_its_range(monkeypatch, seed)
     for written in store.batches:
         span = range(position.next_offset if position else 0, written.position.next_offset)
         plain = plain_fold(position, [row for row in rows if row["offset"] in span], expected)
-        assert replace(written, smallest_body=None) == plain
+        assert written == plain
         assert all(list(changes.added) == sorted(changes.added) for changes in written.clients.values())
         position = written.position
     assert position.next_offset == rows[-1]["offset"] + 1

@@ -8,16 +8,16 @@ from unittest.mock import MagicMock
 
 import pytest
 
-from contracts.persisted_record import EventKind
 from sinks import supervision
 from sinks.metrics import SinkCollector
 from sinks.persisted import folding
-from stores import Limits, open_store
+from sluicemq.contracts.persisted_record import EventKind
+from sluicemq.stores import Limits, open_store
 from tests.sinks.persisted.rows import PARTITION, event, message
 from tests.sinks.persisted.test_store_faults import Log, Sink
-from tests.stores.faults import RedisFaults
-from tests.stores.rows import offsets
-from tests.stores.servers import running
+from tests.sluicemq.stores.faults import RedisFaults
+from tests.sluicemq.stores.rows import offsets
+from tests.sluicemq.stores.servers import running
 
 DAY = 86_400
 
@@ -81,7 +81,7 @@ def test_each_drop_is_counted_with_its_reason(sink):
 
 def test_a_wrong_clock_on_the_redis_server_expires_no_key(sink):
     key = sink.store._key(PARTITION, "messages", "c")
-    assert sink.store._client.ttl(key) > 50 * 365 * DAY
+    assert sink.store._client.ttl(key) == -1
 
 
 @pytest.mark.parametrize("sink", ["redis", "sqlite"], indirect=True)

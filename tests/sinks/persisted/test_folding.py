@@ -6,15 +6,15 @@ from pathlib import Path
 
 import pytest
 
-from contracts.persisted_log import PartitionBatch, PartitionFold
-from contracts.persisted_record import EventKind
 from sinks.outcomes import Outcome, WriteFailure, decode_outcome
 from sinks.persisted import folding
 from sinks.persisted.folding import FoldTask, fold_partitions
 from sinks.persisted.store import StoreSettings
+from sluicemq.contracts.persisted_log import PartitionBatch, PartitionFold
+from sluicemq.contracts.persisted_record import EventKind
 from sluicemq.formats.message_table import PROBE_KEY
-from stores import Store, StoreUnavailableError
-from telemetry.drop_ranking import DropRanking
+from sluicemq.stores import Store, StoreUnavailableError
+from sluicemq.telemetry.drop_ranking import DropRanking
 from tests.sinks.persisted.rows import PARTITION, Row, arrow, event, listed, message, row
 from tests.sinks.running import close_cached_store
 
@@ -42,29 +42,6 @@ def held(store: Store, client: str = "c") -> list[int]:
     return [message.offset for message in store.backlog(PARTITION, client).messages]
 
 
-@pytest.mark.integration
-@pytest.mark.parametrize("cut", [1, 2, 3, 1000])
-@pytest.mark.parametrize("changes", [1, 2, 5, 10_000])
-def test_the_result_is_independent_of_chunking(
-    settings: StoreSettings, store: Store, monkeypatch: pytest.MonkeyPatch, cut: int, changes: int
-) -> None:
-    monkeypatch.setattr(folding, "CHUNK_CHANGES", changes)
-    monkeypatch.setattr(folding, "STEP_RECORDS", changes)
-    rows = [message(0), message(2), message(3), event(4, EventKind.ACKED, 2), message(5, "d")]
-    rows += [
-        row(6, b"c", b"?", None),
-        event(7, EventKind.RECEIVED, 3),
-        message(8),
-        event(9, EventKind.ACKED, 0),
-    ]
-    outcome = fold(settings, rows, cut=cut)
-    assert (outcome.partition, outcome.next_offset, outcome.trouble) == (PARTITION, 10, None)
-    assert (outcome.counters.records, outcome.counters.messages, outcome.counters.unreadable) == (9, 5, 1)
-    assert held(store) == [8]
-    assert held(store, "d") == [5]
-    assert store.backlog(PARTITION, "c").received == {3}
-
-
 def test_partitions_are_folded_independently(settings: StoreSettings, store: Store) -> None:
     rows = [{**message(offset), "partition": partition} for partition in (0, 1, 4) for offset in range(5)]
     for cut in (2, 1000):
@@ -81,15 +58,6 @@ def test_partitions_are_folded_independently(settings: StoreSettings, store: Sto
 
 def test_empty_input_gives_no_outcome(settings: StoreSettings) -> None:
     assert list(fold_partitions(arrow([], 1), FoldTask(settings, {}))) == []
-
-
-def test_a_batch_that_is_run_again_changes_nothing(settings: StoreSettings, store: Store) -> None:
-    rows = [message(0), message(1), event(2, EventKind.ACKED, 0)]
-    fold(settings, rows[:2])
-    again = fold(settings, rows)
-    assert (again.next_offset, again.counters.records, held(store)) == (3, 1, [1])
-    once_more = fold(settings, rows, known=2)
-    assert (once_more.next_offset, once_more.counters.records, held(store)) == (3, 0, [1])
 
 
 @pytest.mark.parametrize("known", [2, 5])

@@ -9,26 +9,26 @@ from collections import deque
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 
-from contracts import probe_record
-from contracts.application_progress import Progress
-from contracts.integration_session import IN_FLIGHT_BYTES, KEEP_CODE
-from contracts.persisted_record import Message
-from contracts.read_ahead import ReadAheadBudget
-from contracts.routed_record import decode_route
-from contracts.shared_record import is_of_dispatcher
 from edge.gateway.delivery.applications.progress_reporter import ProgressReporter
 from edge.gateway.delivery.applications.reading import Reading, RecordKind
 from edge.gateway.delivery.large_writes import claim_for
 from edge.gateway.delivery.read_ahead import ReadAhead
 from edge.gateway.delivery.requeuing import Requeuing
-from edge.gateway.delivery.sender import Sender
+from edge.gateway.delivery.sender import Earlier, Sender
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
 from edge.pacing import Pace
-from kafkaio import Message as KafkaMessage
-from kafkaio.gaps import may_be_gap
-from kafkaio.records import position_of, record_headers
+from sluicemq.contracts import probe_record
+from sluicemq.contracts.application_progress import Progress
+from sluicemq.contracts.integration_session import IN_FLIGHT_BYTES, KEEP_CODE
+from sluicemq.contracts.persisted_record import Message
+from sluicemq.contracts.read_ahead import ReadAheadBudget
+from sluicemq.contracts.routed_record import decode_route
+from sluicemq.contracts.shared_record import is_of_dispatcher
 from sluicemq.formats.errors import RecordError
-from telemetry.counters import Counters
+from sluicemq.kafka_io import Message as KafkaMessage
+from sluicemq.kafka_io.gaps import may_be_gap
+from sluicemq.kafka_io.records import position_of, record_headers
+from sluicemq.telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 
@@ -72,8 +72,8 @@ class ApplicationFeed:
         hold: Callable[[bool], None],
         rewind: Callable[[int], None],
         budget: ReadAheadBudget[ReadAhead],
-        requeuing: Requeuing | None = None,
-        jumped: Callable[[int], None] = lambda _position: None,
+        requeuing: Requeuing,
+        jumped: Callable[[int], None],
     ) -> None:
         """Prepare to deliver.
 
@@ -123,10 +123,10 @@ class ApplicationFeed:
         self._timer: asyncio.TimerHandle | None = None
         self._is_held = False
         self._is_over = False
-        self._requeuing = self._ahead.requeuing = requeuing
-        if requeuing is not None:
-            requeuing.sent = self._sent_before
-            requeuing.uncertain_end = start.replay_end if start.sent is None else 0
+        self._requeuing: Requeuing | None = requeuing
+        self._ahead.requeuing = requeuing
+        requeuing.sent = self._sent_before
+        requeuing.uncertain_end = start.replay_end if start.sent is None else 0
 
     @property
     def is_sent_partial(self) -> bool:
@@ -251,11 +251,7 @@ class ApplicationFeed:
                 break
             message = self._unsent.popleft()
             self._ahead.size -= message.memory_bytes
-            dup = message.offset in self._sent_before
-            is_uncertain = self._is_guessed and message.offset < self._replay_end
-            if self._sender.send(
-                message, dup=dup, was_sent=dup and not self._is_guessed, is_uncertain=is_uncertain
-            ):
+            if self._sender.send(message, self._earlier(message.offset)):
                 size = message.content_bytes
                 self._in_flight[message.offset] = size
                 self._in_flight_bytes += size
@@ -276,6 +272,11 @@ class ApplicationFeed:
             self.reading.done(message.offset)
         self._reporting.gather(self)
         self.pump()
+
+    def _earlier(self, offset: int) -> Earlier:
+        if self._is_guessed and offset < self._replay_end:
+            return Earlier.PROBABLY_SENT if offset in self._sent_before else Earlier.POSSIBLY_SENT
+        return Earlier.SENT if offset in self._sent_before else Earlier.UNSENT
 
     def _may_send(self, message: Message) -> bool:
         if not self._sender.can_send(message.offset, message) or self._in_flight_bytes >= IN_FLIGHT_BYTES:

@@ -12,11 +12,11 @@ from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import return_code
 from edge.mqtt.states import State
 from edge.mqtt.writing import write_packet
-from identity.answers import NO_RULES, Answer, ClientType, Rules, Success
-from identity.attempt import ConnectAttempt
-from identity.chain import Chain, Provider
-from identity.database import Database
-from telemetry.counters import Counters
+from sluicemq.identity.answers import NO_RULES, Answer, ClientType, Rules, Success
+from sluicemq.identity.attempt import ConnectAttempt
+from sluicemq.identity.chain import Chain, Provider
+from sluicemq.identity.database import Database
+from sluicemq.telemetry.counters import Counters
 from tests.edge.gateway.sessions.test_clients import Harness
 from tests.edge.mqtt.test_reading import read_all
 
@@ -77,6 +77,7 @@ class FakeSocket(asyncio.Transport):
         super().__init__()
         self.sent: list[bytes] = []
         self._is_closing = False
+        self.reading = True
 
     def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
         pass
@@ -91,6 +92,15 @@ class FakeSocket(asyncio.Transport):
         self._is_closing = True
 
     abort = close
+
+    def is_reading(self) -> bool:
+        return self.reading
+
+    def pause_reading(self) -> None:
+        self.reading = False
+
+    def resume_reading(self) -> None:
+        self.reading = True
 
     def can_write_eof(self) -> bool:
         return False
@@ -130,6 +140,10 @@ class Guarded(Harness):
         assert self.state(connection) is State.CONNECTED
         return connection
 
+    async def look(self) -> None:
+        """Poll the identity database once, as a gateway does every second."""
+        await self.access._watching.look()
+
     async def packet(self, connection: Connection) -> Packet:
         """The one packet that a connection is sent next, on its socket."""
         sent = self.sockets[connection].sent
@@ -161,9 +175,6 @@ class Guarded(Harness):
         return packet.reason_code
 
     # the handler of its connections
-
-    def opened(self) -> None:
-        pass
 
     def connect_received(self, connection: Connection, event: Any) -> None:
         self.over[connection] = asyncio.Event()

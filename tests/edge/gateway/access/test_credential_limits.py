@@ -10,14 +10,12 @@ from edge.gateway.limits.rate import take
 from edge.gateway.settings.config import GatewayConfig
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
-from identity.basic import BasicProvider
-from identity.credentials import BasicCredentials
-from identity.database import open_database
-from identity.limits import Limits
-from identity.providers.basic import BasicInThreads
-from identity.stored_credentials import StoredCredentials
+from sluicemq.identity.basic import BasicProvider
+from sluicemq.identity.credentials import BasicCredentials
+from sluicemq.identity.limits import Limits
+from sluicemq.identity.providers.basic import BasicInThreads
+from sluicemq.identity.stored_credentials import StoredCredentials
 from tests.edge.gateway.access.harness import V3_1_1, Guarded, allowing
-from tests.edge.gateway.access.test_identity_watcher import look
 
 
 class Gateway(Guarded):
@@ -31,12 +29,12 @@ class Gateway(Guarded):
 
     async def limit(self, **limits):
         self.stored.change_limits("ann", lambda _: Limits(**limits))
-        await look(self)
+        await self.look()
 
 
 @pytest.fixture
-async def gateway(identity_url):
-    gateway = Gateway(open_database(identity_url))
+async def gateway(database):
+    gateway = Gateway(database)
     yield gateway
     await gateway.access.close()
 
@@ -44,7 +42,7 @@ async def gateway(identity_url):
 async def test_disabling_ends_connections_until_enabled(gateway):
     ann, bob = await gateway.accept("a", user_name="ann"), await gateway.accept("b", user_name="bob")
     gateway.stored.set_enabled("ann", False)
-    await look(gateway)
+    await gateway.look()
     assert await gateway.farewell(ann) == ReasonCode.NOT_AUTHORIZED
     assert await gateway.code(gateway.connect("b", user_name="ann")) == ReasonCode.BAD_USER_NAME_OR_PASSWORD
     assert gateway.state(bob) is State.CONNECTED

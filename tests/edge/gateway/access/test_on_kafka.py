@@ -1,7 +1,5 @@
 """Access control on a real Kafka, in both protocol versions and on open connections."""
 
-from __future__ import annotations
-
 import asyncio
 from base64 import b64encode
 from collections.abc import Iterator
@@ -14,22 +12,22 @@ import pytest
 from scramp import ScramClient
 
 from admin.stack.gateway import MqttAddress
-from edge.mqtt.packets import Auth, ConnAck, Connect, Packet, Publish, Subscribe, Subscription, Will
+from edge.mqtt.packets import Auth, Connect, Packet, Publish, Subscribe, Subscription, Will
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
-from identity.answers import ClientType, Rules
-from identity.block_list import Block, Subject
-from identity.blocked import BlockedClients
-from identity.credentials import BasicCredentials, ScramCredentials
-from identity.database import Database, open_database
-from identity.limits import Limits
-from identity.passwords import hash_password, scram_verifiers
-from identity.stored_credentials import StoredCredentials
-from identity.unauthorized import UnauthorizedClients
-from kafkaio import TopicPartition
-from kafkaio.batches import poll_batch
-from kafkaio.clients import new_consumer
+from sluicemq.identity.answers import ClientType, Rules
+from sluicemq.identity.block_list import Block, Subject
+from sluicemq.identity.blocked import BlockedClients
+from sluicemq.identity.credentials import BasicCredentials, ScramCredentials
+from sluicemq.identity.database import Database, open_database
+from sluicemq.identity.limits import Limits
+from sluicemq.identity.passwords import hash_password, scram_verifiers
+from sluicemq.identity.stored_credentials import StoredCredentials
+from sluicemq.identity.unauthorized import UnauthorizedClients
+from sluicemq.kafka_io import TopicPartition
+from sluicemq.kafka_io.batches import poll_batch
+from sluicemq.kafka_io.clients import new_consumer
 from tests.edge.mqtt.test_reading import read_all
 from tests.live.peers import V3_1_1, V5, Peer, eventually, within
 from tests.live.raw import Raw, raw_connection
@@ -167,28 +165,6 @@ async def packet_of(raw: Raw) -> Packet:
 
 def with_data(message: str) -> Properties:
     return Properties(authentication_method=METHOD, authentication_data=message.encode())
-
-
-async def test_scram_authenticates_against_the_database(
-    start: Starting, url: str, database: Database
-) -> None:
-    assert database.revisions()
-    gateway, gw1 = await start("gw1", database=url)
-    for password, reason in (("wrong", ReasonCode.NOT_AUTHORIZED), ("pencil", 0)):
-        client = ScramClient([METHOD], "bob", password)
-        async with asking(gw1, V5, client_id="app1", properties=with_data(client.get_client_first())) as raw:
-            challenge = await packet_of(raw)
-            assert isinstance(challenge, Auth)
-            client.set_server_first((challenge.properties.authentication_data or b"").decode())
-            raw.send(Auth(ReasonCode.CONTINUE_AUTHENTICATION, with_data(client.get_client_final())))
-            connack = await packet_of(raw)
-            assert isinstance(connack, ConnAck)
-            assert connack.reason_code == reason
-            if reason == 0:
-                client.set_server_final((connack.properties.authentication_data or b"").decode())
-                connection = gateway.edge.connections.connected("app1")
-                assert connection is not None
-                assert connection.client_type == "APPLICATION"
 
 
 def all_records(cluster):

@@ -1,21 +1,16 @@
 """Logins that say nothing about tenants, and the tenants of failed logins and of blocks. The providers are real."""
 
-from contextlib import closing
-
 import jwt
 import pytest
 
-from edge.gateway.access.access import open_access
 from edge.mqtt.states import State
-from identity.block_list import Block, Subject
-from identity.blocked import BlockedClients
-from identity.credentials import ANONYMOUS, BasicCredentials
-from identity.database import open_database
-from identity.passwords import hash_password
-from identity.stored_credentials import StoredCredentials
-from identity.unauthorized import UnauthorizedClients
-from tests.edge.gateway.access.harness import Guarded
-from tests.identity.hashing import cheap_hashes
+from sluicemq.identity.block_list import Block, Subject
+from sluicemq.identity.blocked import BlockedClients
+from sluicemq.identity.credentials import ANONYMOUS, BasicCredentials
+from sluicemq.identity.passwords import hash_password
+from sluicemq.identity.stored_credentials import StoredCredentials
+from sluicemq.identity.unauthorized import UnauthorizedClients
+from tests.sluicemq.identity.hashing import cheap_hashes
 
 pytestmark = pytest.mark.integration
 
@@ -28,26 +23,10 @@ def token(**claims):
 
 
 @pytest.fixture
-def database(identity_url):
-    with closing(open_database(identity_url)) as database:
-        yield database
-
-
-@pytest.fixture
-async def gateway(identity_url, monkeypatch):
+async def gateway(open_gateway, monkeypatch):
     monkeypatch.setenv("SLUICEMQ_AUTH_PROVIDERS", "jwt,basic,anonymous")
     monkeypatch.setenv("SLUICEMQ_AUTH_JWT_SECRET", SECRET)
-    gateway = Guarded()
-    gateway.access = open_access(
-        identity_url, gateway.counters, 30, gateway.clients.connect, gateway.dropped.append
-    )
-    await gateway.access.start()
-    yield gateway
-    await gateway.access.close()
-
-
-async def look(gateway):
-    await gateway.access._watching.look()
+    return await open_gateway()
 
 
 async def failed_logins(gateway, database):
@@ -68,7 +47,7 @@ async def test_the_first_tenant_ends_and_refuses_every_login_that_names_none(
 
     if tenant_is_stored:
         stored.add(BasicCredentials(name="acme", username="acme", mount_point="acme"))
-        await look(gateway)
+        await gateway.look()
     else:
         await gateway.accept("device", **token(mount_point="acme"))
     assert [gateway.state(connection) for connection in (*early, chosen)] == [State.CLOSED] * 3 + [
@@ -90,7 +69,7 @@ async def test_a_connected_client_stays_if_all_tenants_are_chosen_in_time(gatewa
     ann = await gateway.accept(user_name="ann")
     stored.confine("ann", None, None, all_tenants=True)
     stored.add(BasicCredentials(name="acme", username="acme", mount_point="acme"))
-    await look(gateway)
+    await gateway.look()
     assert gateway.state(ann) is State.CONNECTED
 
 
@@ -115,7 +94,7 @@ async def test_each_tenants_failed_login_has_a_row_whose_block_cuts_off_only_tha
     }
 
     BlockedClients(database).put([Block(Subject.CLIENT_ID, "$tenant:acme:sensor-1")])
-    await look(gateway)
+    await gateway.look()
     assert [gateway.state(connection) for connection in healthy.values()] == [State.CLOSED, State.CONNECTED]
     assert await gateway.code(gateway.connect("sensor-1", **failing[0])) == BANNED
 
@@ -128,7 +107,7 @@ async def test_a_block_concerns_only_its_tenant(gateway, database, subject, valu
     logins = {name: token(mount_point=name) for name in ("acme", "globex")} | {"": token(all_tenants=True)}
     connections = {name: await gateway.accept("sensor-1", **login) for name, login in logins.items()}
     BlockedClients(database).put([Block(subject, value, mount_point=scope)])
-    await look(gateway)
+    await gateway.look()
     assert {name for name, each in connections.items() if gateway.state(each) is State.CLOSED} == blocked
     for name, login in logins.items():
         if name in blocked:

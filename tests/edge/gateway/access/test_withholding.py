@@ -7,10 +7,10 @@ import pytest
 from edge.gateway.access.admitted import Admitted
 from edge.gateway.access.identities import Identity
 from edge.gateway.matching.local import Subscription
-from identity.answers import NO_RULES, Rules
-from identity.errors import InvalidError
-from identity.filter_rules import WITHHOLD
-from identity.rules import Permissions, check_rules
+from sluicemq.identity.answers import NO_RULES, Rules
+from sluicemq.identity.errors import InvalidError
+from sluicemq.identity.filter_rules import WITHHOLD
+from sluicemq.identity.rules import Permissions, check_rules
 from tests.edge.gateway.delivery import test_fanout as fanout
 from tests.edge.gateway.delivery.applications import test_feed as application
 from tests.edge.gateway.subscriptions.retained import harness as retained
@@ -74,7 +74,7 @@ async def test_live_messages(qos):
     here.subscribe("other", "#", Subscription(0))
     topics = [*(f"a/secret/{number}" for number in range(MANY)), "b", "a/b"]
     here.fanout.take(
-        [fanout.Record(fanout.Sent((0, at), topic, qos), "#") for at, topic in enumerate(topics)]
+        [fanout.record_of(fanout.Sent((0, at), topic, qos), "#") for at, topic in enumerate(topics)]
     )
     assert [message.topic for message in client.publishes()] == ["a/b"]
     assert [message.topic for message in other.publishes()] == topics

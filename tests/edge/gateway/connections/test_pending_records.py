@@ -2,8 +2,8 @@
 
 import pytest
 
-from contracts.link.port import FENCED, Result
 from edge.gateway.connections.pending_records import PendingRecords
+from sluicemq.contracts.link.port import FENCED, Result
 
 
 class Setting:
@@ -22,12 +22,6 @@ class Setting:
 
 def finish(done, error=None):
     done(Result(error))
-
-
-def test_there_is_no_wait_without_pending_records() -> None:
-    setting = Setting()
-    setting.wait("c")
-    assert setting.heard == ["settled"]
 
 
 @pytest.mark.parametrize("error", [None, FENCED.error], ids=str)

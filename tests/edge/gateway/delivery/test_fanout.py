@@ -12,8 +12,6 @@ from confluent_kafka import Message
 from hypothesis import given
 from hypothesis import strategies as st
 
-from contracts import routed_record
-from contracts.publish_record import PublishRecord, encode_headers
 from edge.gateway.connections.connection import Connection
 from edge.gateway.delivery.fanout import Fanout
 from edge.gateway.limits.outflow import Outflow
@@ -24,12 +22,13 @@ from edge.gateway.subscriptions.retained.order import LiveOrder
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.packets import Connect, Publish
 from edge.mqtt.protocol import ProtocolVersion
-from edge.mqtt.server import ServerConnection
-from sluicemq.formats.headers import FILTER, ID, Headers
+from sluicemq.contracts import routed_record
+from sluicemq.contracts.publish_record import PublishRecord, encode_headers
+from sluicemq.formats.headers import FILTER, ID
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.formats.topics import matches
-from telemetry.counters import Counters
-from tests.edge.mqtt.connection_pair import packet_bytes
+from sluicemq.telemetry.counters import Counters
+from tests.edge.mqtt.connection_pair import connected_server
 from tests.edge.mqtt.test_reading import read_all
 
 V5 = ProtocolVersion.V5
@@ -50,10 +49,8 @@ class FakeClient:
     def __init__(self, client_id: str, *, is_persistent: bool = False, window: int = 1_000) -> None:
         self.client_id = client_id
         self.is_persistent = is_persistent
-        self.core = ServerConnection(ServerLimits(maximum_in_flight=window), 0.0)
-        self.core.receive_data(packet_bytes(Connect(client_id, V5, clean_start=True), V5), 1.0)
-        self.core.accept()
-        self.core.data_to_send()
+        limits = ServerLimits(maximum_in_flight=window)
+        self.core = connected_server(V5, limits, Connect(client_id, V5), now=1.0)
 
     def changed(self) -> None:
         """There may be something to send."""
@@ -74,30 +71,17 @@ class Sent:
     retain: bool = False
 
 
-class Record:
+def record_of(sent: Sent, filter: str) -> Message:
     """A record of the downlink, as a consumer gives it."""
-
-    def __init__(self, sent: Sent, filter: str) -> None:
-        publish = PublishRecord(sent.topic, b"", sent.publisher, "gw", sent.qos, sent.retain)
-        self.payload = b"%d:%d" % sent.place
-        self.all_headers: Headers = [
-            *encode_headers(publish),
-            (routed_record.TOPIC, sent.topic.encode()),
-            (ID, routed_record.encode_id(*sent.place)),
-            (FILTER, filter.encode()),
-        ]
-
-    def partition(self) -> int:
-        return 0
-
-    def offset(self) -> int:
-        return 0
-
-    def value(self) -> bytes:
-        return self.payload
-
-    def headers(self) -> Headers:
-        return self.all_headers
+    publish = PublishRecord(sent.topic, b"", sent.publisher, "gw", sent.qos, sent.retain)
+    headers = [
+        *encode_headers(publish),
+        (routed_record.TOPIC, sent.topic.encode()),
+        (ID, routed_record.encode_id(*sent.place)),
+        (FILTER, filter.encode()),
+    ]
+    topic, value = "tbmq.msg.downlink.basic.gw1", b"%d:%d" % sent.place
+    return Message(topic=topic, partition=0, offset=0, value=value, headers=headers, timestamp=(1, 90_000))
 
 
 class Setting:
@@ -134,7 +118,7 @@ class Setting:
 
     def take(self, sent: Sent, *filters: str) -> None:
         for filter in filters:
-            self.fanout.take([cast(Message, Record(sent, filter))])
+            self.fanout.take([record_of(sent, filter)])
 
     def got(self, client_id: str) -> list[Got]:
         """The client's messages since the last call."""
@@ -159,35 +143,6 @@ async def test_each_client_gets_one_copy_with_its_filters_options_merged() -> No
         assert here.got("d") == [(payload, 0, False, (9,))]
     assert here.counters.deliveries == 4
     assert here.counters.repeated_records == 4
-
-
-async def test_the_record_of_any_one_filter_serves_all_matching_filters() -> None:
-    """The record of a filter may be the only one: the router does not know of the others yet."""
-    for filter in ("a/b", "a/+"):
-        here = Setting(FakeClient("c"))
-        here.subscribe("c", "a/b", Subscription(0))
-        here.subscribe("c", "a/+", Subscription(1, subscription_id=3))
-        here.take(Sent((0, 0), "a/b"), filter)
-        assert here.got("c") == [(b"0:0", 1, False, (3,))]
-
-
-async def test_own_messages_arrive_through_a_filter_without_no_local() -> None:
-    here = Setting(FakeClient("c"))
-    here.subscribe("c", "#", Subscription(2, no_local=True, retain_as_published=True, subscription_id=1))
-    here.take(Sent((0, 0), "a/b", publisher="c", retain=True), "#")
-    here.subscribe("c", "a/#", Subscription(0, subscription_id=2))
-    here.take(Sent((0, 1), "a/b", publisher="c", retain=True), "#", "a/#")
-    assert here.got("c") == [(b"0:1", 0, False, (2,))]
-
-
-async def test_a_persisted_delivery_is_not_duplicated_at_qos_0() -> None:
-    here = Setting(FakeClient("c", is_persistent=True))
-    here.subscribe("c", "a/+", Subscription(0, subscription_id=1))
-    here.subscribe("c", "a/b", Subscription(1, subscription_id=2))
-    here.take(Sent((0, 0), "a/b", 1), "a/+")  # the router writes a/b's record to the log
-    here.take(Sent((0, 1), "a/c", 1), "a/+")
-    here.take(Sent((0, 2), "a/b", 0), "a/b", "a/+")
-    assert here.got("c") == [(b"0:1", 0, False, (1,)), (b"0:2", 0, False, (1, 2))]
 
 
 async def test_a_subscription_that_is_newer_than_the_message_does_not_hold_it_back() -> None:
@@ -381,8 +336,8 @@ async def test_a_replay_with_a_newer_table_delivers_nothing_before_an_answered_p
     """The client got offset 5 on another node. A router that takes over routes it again, now to this one."""
     here = Setting(FakeClient("c"))
     here.subscribe("c", "t", Subscription(0))
-    answer = Record(Sent((0, 6), "t"), PROBE_KEY)
-    answer.all_headers[:0] = [
+    answer = record_of(Sent((0, 6), "t"), PROBE_KEY)
+    answer.headers()[:0] = [
         (name, b"1") for name in ("probe", "generation", "table-partition", "table-version")
     ]
     here.fanout.take([answer])

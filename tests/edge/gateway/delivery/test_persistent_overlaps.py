@@ -1,22 +1,21 @@
 """A persistent client with overlapping filters gets each message from the downlink or the log, never both."""
 
-import asyncio
 from collections.abc import Sequence
 from typing import cast
 
 from hypothesis import given
 from hypothesis import strategies as st
 
-from contracts.persisted_log import Repeats
-from contracts.persisted_record import Message
-from contracts.route_table import DEVICE, NODE, NODE0, routes_of, takes
-from contracts.subscription_record import DEVICE_KIND, SubscriptionRecord
 from edge.gateway.matching.local import Subscription
 from edge.mqtt.packets import Publish
+from sluicemq.contracts.persisted_log import Repeats
+from sluicemq.contracts.persisted_record import Message
+from sluicemq.contracts.route_table import DEVICE, NODE, NODE0, routes_of, takes
+from sluicemq.contracts.subscription_record import DEVICE_KIND, SubscriptionRecord
 from sluicemq.formats.topics import matches
 from tests.edge.gateway.delivery.devices.client import FakeConnection
 from tests.edge.gateway.delivery.devices.test_feed import Setting as FeedSetting
-from tests.edge.gateway.delivery.test_fanout import HELD, FakeClient, Record, Sent, Setting, by, shown
+from tests.edge.gateway.delivery.test_fanout import HELD, FakeClient, Sent, Setting, by, record_of, shown
 
 
 class KeptClient(FakeConnection):
@@ -54,7 +53,7 @@ ORDERS = st.permutations(["a/b", "a/+", "a/#", "#", "+/b", "b"])
 
 
 @given(MESSAGES, HELD, ORDERS, ORDERS, st.integers(0, 8), st.integers(0, 40))
-def test_overlapping_filters_give_one_copy_across_both_paths(
+async def test_overlapping_filters_give_one_copy_across_both_paths(
     sent: list[Sent],
     held: dict[str, Subscription],
     first: list[str],
@@ -63,17 +62,6 @@ def test_overlapping_filters_give_one_copy_across_both_paths(
     behind: int,
 ) -> None:
     """A second router writes all from some message on once more; the log is some records ahead or behind."""
-    asyncio.run(check(sent, held, first, second, again, behind))
-
-
-async def check(
-    sent: list[Sent],
-    held: dict[str, Subscription],
-    first: list[str],
-    second: list[str],
-    again: int,
-    behind: int,
-) -> None:
     client = KeptClient()
     here = Setting(cast(FakeClient, client))
     for filter, subscription in held.items():
@@ -89,11 +77,9 @@ async def check(
     repeats = Repeats()
     for offset, (message, filter) in enumerate(log):
         if not repeats.is_repeat(*message.place, "c", filter):
-            record = Record(message, filter)
+            record = record_of(message, filter)
             feed.take(
-                Message(
-                    offset, "c", *message.place, message.topic, filter, record.payload, record.all_headers
-                )
+                Message(offset, "c", *message.place, message.topic, filter, record.value(), record.headers())
             )
     for message, filter in downlink[behind:]:
         here.take(message, filter)

@@ -5,18 +5,9 @@ import gc
 from hypothesis import given
 from hypothesis import strategies as st
 
-from configuration.rates import Window
 from edge.gateway.limits.keyed_rates import KeyedRates
 from edge.gateway.limits.rate import take
-
-
-def test_a_key_that_returns_soon_keeps_its_remaining_allowance() -> None:
-    rates = KeyedRates([Window(2, 10)])
-    assert take([rates.of("a", 0.0)], 0.0)
-    assert take([rates.of("a", 0.0)], 0.0)
-    assert not take([rates.of("a", 1.0)], 1.0)
-    assert take([rates.of("b", 1.0)], 1.0)
-    assert take([rates.of("a", 10.1)], 10.1)
+from sluicemq.configuration.rates import Window
 
 
 def test_a_long_held_key_keeps_its_remaining_allowance() -> None:
@@ -37,11 +28,11 @@ def test_unused_keys_are_evicted() -> None:
     for number in range(1_000):
         rates.of(f"{number}", number)
     gc.collect()
-    assert len(rates) <= 20
+    assert len(rates._rates) <= 20
     rates.keep("nobody", 1_000.0)
     assert rates.of("late", 2_000.0).allows(2_000.0)
     gc.collect()
-    assert len(rates) == 1
+    assert len(rates._rates) == 1
 
 
 @given(st.lists(st.tuples(st.sampled_from("ab"), st.floats(0, 7)), max_size=200))

@@ -13,13 +13,12 @@ from admin.stack.gateway import LISTENING, MqttAddress, gateway_part
 from admin.stack.ports import LOOPBACK, free_ports
 from admin.stack.supervisor import Supervisor
 from bench.relay import KafkaRelay
-from contracts import publish_record
 from edge.mqtt.properties import Properties
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
-from kafkaio.records import record_headers
+from sluicemq.contracts import publish_record
+from sluicemq.kafka_io.records import record_headers
 from tests.coordinator.sessions.test_cluster import join, present
 from tests.live.peers import Peer, eventually, within
+from tests.topic_records import committed_records
 
 pytestmark = pytest.mark.system
 
@@ -39,26 +38,20 @@ def edge_part(cluster, kafka, shift, settings=None):
     return part, address
 
 
-def records_of(cluster, topic):
-    offsets = Offsets(cluster.kafka)
-    reader = RangeReader(cluster.kafka)
-    return [record for n, end in offsets.ends(topic).items() for record in reader.records(topic, n, 0, end)]
-
-
 async def check_times(cluster, since_ms, payloads):
     """The uplink's retention, the expiry and the node's state all go by the cluster's time."""
     found = {}
     async with asyncio.timeout(60):
         while found.keys() != payloads:
-            records = await asyncio.to_thread(records_of, cluster, cluster.topics.publishes)
+            records = await asyncio.to_thread(committed_records, cluster.kafka, cluster.topics.publishes)
             found = {record.value(): record for record in records if record.key().startswith(b"t/")}
-    uplink = await asyncio.to_thread(records_of, cluster, cluster.topics.uplink("edge"))
+    uplink = await asyncio.to_thread(committed_records, cluster.kafka, cluster.topics.uplink("edge"))
     dated = [record.timestamp()[1] for record in uplink if record.timestamp()[1] >= 0]
     assert dated
     messages = [publish_record.decode(record.key(), b"", record_headers(record)) for record in found.values()]
     dated += [message.properties.published_at_ms for message in messages]
     with open_cluster(ClusterSettings(cluster.kafka, cluster.topics.prefix)) as observed:
-        await eventually(lambda: observed.nodes == ["edge", "gw"], "the edge's state")
+        await eventually(lambda: list(observed.node_roles) == ["edge", "gw"], "the edge's state")
         edge, _ = nodes_of(observed.states.view)
     dated += [edge.at_ms, edge.started_at_ms]
     assert since_ms - 60_000 < min(dated) <= max(dated) < 1_000 * time.time() + 60_000

@@ -1,7 +1,7 @@
 """A fake gateway that accepts every client and records events, for transport tests."""
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Any, cast
@@ -24,19 +24,13 @@ from edge.mqtt.limits import ServerLimits
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.packets import Publish
 from edge.mqtt.reason_codes import ReasonCode
-from sluicemq.kafka.timeouts import RoundTrip
-from telemetry.counters import Counters
+from sluicemq.kafka_config.timeouts import RoundTrip
+from sluicemq.telemetry.counters import Counters
 
 MESSAGE_BYTES = 4_096
 """The size limit of a WebSocket message."""
 UNSENT_BYTES = 65_536
 """Buffered bytes at which a client counts as slow."""
-
-
-async def within[T](awaitable: Awaitable[T]) -> T:
-    """Await with a timeout."""
-    async with asyncio.timeout(30):
-        return await awaitable
 
 
 class Shell(Connection):
@@ -75,9 +69,6 @@ class FakeGateway:
 
     def about_to_read(self) -> None:
         self.read.put_nowait(None)
-
-    def opened(self) -> None:
-        self.counters.connections += 1
 
     def connect_received(self, connection: Connection, event: ConnectReceived) -> None:
         client_id = event.packet.client_id

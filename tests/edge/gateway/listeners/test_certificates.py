@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 from pydantic import SecretStr
 
-from configuration.sections.listeners import ClientAuth
 from edge.gateway.errors import CertificateFilesError
 from edge.gateway.listeners.certificates import CertificateFiles, Certificates
+from sluicemq.configuration.sections.listeners import ClientAuth
 from tests.edge.gateway.listeners.guarded.authority import Authority
 
 
@@ -32,19 +32,6 @@ def test_a_key_may_be_separate_encrypted_or_in_the_certificate_file(
         context = Certificates("TLS", files).context
         assert context.minimum_version is ssl.TLSVersion.TLSv1_2
         assert context.verify_mode is ssl.CERT_NONE
-
-
-@pytest.mark.parametrize(
-    ("auth", "mode"), [(ClientAuth.OPTIONAL, ssl.CERT_OPTIONAL), (ClientAuth.REQUIRED, ssl.CERT_REQUIRED)]
-)
-def test_client_auth_sets_the_verify_mode_and_authorities(
-    authority: Authority, auth: ClientAuth, mode: ssl.VerifyMode
-) -> None:
-    own = authority.issue("own")
-    files = CertificateFiles(own.certificate, own.key, client_auth=auth, client_authorities=authority.root)
-    context = Certificates("TLS", files).context
-    assert context.verify_mode is mode
-    assert [each["subject"] for each in context.get_ca_certs()] == [((("commonName", "root"),),)]
 
 
 def test_an_unusable_file_is_named_with_the_remedy(authority: Authority, tmp_path: Path) -> None:

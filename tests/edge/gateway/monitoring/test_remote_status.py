@@ -2,12 +2,12 @@
 
 import asyncio
 
-from contracts.link.leases import LeaseRenewed
-from contracts.link.monitoring import CoordinatorStatus, GetCoordinatorStatus
-from contracts.link.publishing import AwaitRouter, RouterAnswered
 from coordinator.services import Services
 from edge.gateway.monitoring import remote_status
-from sluicemq.kafka.timeouts import RoundTrip
+from sluicemq.contracts.link.leases import LeaseRenewed
+from sluicemq.contracts.link.monitoring import CoordinatorStatus, GetCoordinatorStatus
+from sluicemq.contracts.link.publishing import AwaitRouter, RouterAnswered
+from sluicemq.kafka_config.timeouts import RoundTrip
 from tests.links import FakeLink
 
 
@@ -54,7 +54,6 @@ async def test_it_asks_only_while_no_renewal_of_the_lease_brings_the_status(monk
     assert (status.coordinator, status.router_failure().reason, link.unanswered) == ("co2", "down", [])
 
     now = 20.0
-    link.emit(LeaseRenewed())  # from an older coordinator
     await asyncio.sleep(0.01)
     status.stop()
     assert [type(query) for query, _ in link.unanswered] == [GetCoordinatorStatus]

@@ -2,7 +2,6 @@
 
 import pytest
 
-from contracts.session_event import ConnectionEnded, ConnectRequested
 from edge.gateway.connections.connection import Connection
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.packets import (
@@ -25,7 +24,8 @@ from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
 from edge.mqtt.writing import write_packet
-from identity.answers import ClientType, Failure, Rules, Success
+from sluicemq.contracts.session_event import ConnectionEnded, ConnectRequested
+from sluicemq.identity.answers import ClientType, Failure, Rules, Success
 from tests.edge.gateway.access.harness import V5, FakeProvider, FakeSocket, Guarded, allowing, turns, until
 from tests.edge.mqtt.test_reading import read_all
 
@@ -35,26 +35,12 @@ LARGE = Publish("t", bytes(500_000))
 CONNECT = Connect("id", V5, will=Will("w", b"will"))
 
 
-class Socket(FakeSocket):
-    reading = True
-
-    def is_reading(self):
-        return self.reading
-
-    def pause_reading(self):
-        self.reading = False
-
-    def resume_reading(self):
-        self.reading = True
-
-
 class Gateway(Guarded):
     """Records the packets that reach the application."""
 
     def __init__(self, *providers):
         super().__init__(*providers)
         self.seen = []
-        self.shed = 0
 
     @property
     def wills(self):
@@ -65,7 +51,7 @@ class Gateway(Guarded):
 
     def open(self, *packets):
         connection = Connection(self, ServerLimits(), self.outbox, 1 << 20)
-        connection.connection_made(self.sockets.setdefault(connection, Socket()))
+        connection.connection_made(self.sockets.setdefault(connection, FakeSocket()))
         send(connection, *packets)
         return connection
 
@@ -88,9 +74,6 @@ class Gateway(Guarded):
         self.seen.append(event.packet)
 
     unsubscribe_received = subscribe_received
-
-    def publish_dropped(self):
-        self.shed += 1
 
 
 def send(connection, *packets):
@@ -217,7 +200,7 @@ async def test_a_stalled_backlog_drops_only_qos_0_so_that_pings_are_read(monkeyp
     assert await gateway.answers(connection) == [PingResp()]
     connection.core.confirm_subscribe(1, [0])
     await gateway.answers(connection)
-    assert (gateway.seen, gateway.shed) == ([SUBSCRIBE, *kept], 2)
+    assert (gateway.seen, gateway.outbox.counters.dropped_publishes) == ([SUBSCRIBE, *kept], 2)
 
 
 @pytest.mark.parametrize(("seconds", "has_memory"), [(0, True), (3_600, False)])

@@ -1,7 +1,5 @@
 """The gateway's session events and their order, with a fake session owner."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from types import SimpleNamespace
@@ -9,18 +7,6 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from contracts.link.port import Result
-from contracts.session_event import (
-    NEVER,
-    ConnectionEnded,
-    ConnectRequested,
-    DisconnectWanted,
-    Granted,
-    Rejected,
-    SessionEvent,
-    Subscription,
-)
-from contracts.will_record import Will as WillRecord
 from coordinator.sessions.ownership import QUOTA_EXCEEDED
 from edge.gateway.connections.connection import Connection, Outbox
 from edge.gateway.connections.registry import ConnectionRegistry
@@ -36,7 +22,19 @@ from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
 from edge.mqtt.writing import write_packet
-from telemetry.counters import Counters
+from sluicemq.contracts.link.port import Result
+from sluicemq.contracts.session_event import (
+    NEVER,
+    ConnectionEnded,
+    ConnectRequested,
+    DisconnectWanted,
+    Granted,
+    Rejected,
+    SessionEvent,
+    Subscription,
+)
+from sluicemq.contracts.will_record import Will as WillRecord
+from sluicemq.telemetry.counters import Counters
 from tests.edge.mqtt.test_reading import read_all
 from tests.links import FakeLink
 
@@ -149,14 +147,6 @@ class Harness:
 def persistent(seconds: int) -> Properties:
     """The CONNECT properties of a persistent session."""
     return Properties(session_expiry_interval=seconds)
-
-
-async def test_no_client_is_accepted_before_the_grant() -> None:
-    harness = Harness()
-    connection = harness.connect()
-    assert harness.state(connection) is State.AWAITING_ACCEPT
-    harness.grant()
-    assert harness.state(connection) is State.CONNECTED
 
 
 @pytest.mark.mqtt(v5="3.1.2-23")
@@ -322,16 +312,6 @@ async def test_an_end_reports_sent_offsets_only_after_deliveries(
     assert (ended.sent, ended.is_unfed) == told
 
 
-async def test_a_rejected_client_is_not_reported() -> None:
-    harness = Harness()
-    connection = harness.connect()
-    [asked] = harness.said
-    assert isinstance(asked, ConnectRequested)
-    harness.clients.rejected(Rejected(asked.connection, 0x8E))
-    assert harness.state(connection) is State.CLOSED
-    assert harness.words() == ["ConnectRequested"]
-
-
 async def test_a_multipart_answer_is_reassembled() -> None:
     harness = Harness()
     connection = harness.connect()
@@ -368,7 +348,7 @@ async def test_the_owner_is_told_whether_to_publish_the_will(is_remote, delay, i
         connection.data_received(write_packet(Disconnect(), V5))
     connection.connection_lost(None)
     [ended] = harness.said
-    assert (ended.is_will_left, ended.will_delay, ended.expiry) == (not is_graceful, 0, 60)
+    assert (ended.is_will_left, ended.expiry) == (not is_graceful, 60)
     assert len(harness.registry) == 0
 
 
@@ -500,6 +480,7 @@ async def test_a_client_above_the_session_quota_is_rejected(version: ProtocolVer
     assert isinstance(connack, ConnAck)
     assert connack.reason_code == said
     assert harness.state(connection) is State.CLOSED
+    assert harness.words() == ["ConnectRequested"]  # its end is not reported
 
 
 async def test_an_administrative_disconnect_carries_its_reason() -> None:

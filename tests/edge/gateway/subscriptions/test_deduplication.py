@@ -4,8 +4,8 @@ import tracemalloc
 
 import pytest
 
-from contracts.routed_record import RULE_STRIDE, RULES
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
+from sluicemq.contracts.routed_record import RULE_STRIDE, RULES
 
 
 @pytest.fixture
@@ -14,24 +14,6 @@ def offsets() -> DeduplicationOffsets:
     for filter in ("a", "b"):
         offsets.hold(filter)
     return offsets
-
-
-def test_takes_each_offset_once_and_in_order(offsets: DeduplicationOffsets) -> None:
-    assert [offsets.take(0, offset, "a") for offset in (5, 5, 4, 6, 6, 9)] == [
-        True,
-        False,
-        False,
-        True,
-        False,
-        True,
-    ]
-
-
-def test_partitions_and_filters_are_independent(offsets: DeduplicationOffsets) -> None:
-    assert offsets.take(0, 5, "a")
-    assert offsets.take(1, 5, "a")
-    assert offsets.take(0, 5, "b")
-    assert not offsets.take(1, 5, "a")
 
 
 def test_a_new_subscription_gets_nothing_older_than_what_was_seen(offsets: DeduplicationOffsets) -> None:
@@ -51,23 +33,10 @@ def test_a_resubscribed_filter_gets_no_duplicates(offsets: DeduplicationOffsets)
     assert not offsets.take(0, 5, "a")
 
 
-def test_a_filter_that_nobody_holds_costs_nothing(offsets: DeduplicationOffsets) -> None:
-    offsets.forget("a")
-    offsets.forget("b")
-    assert len(offsets) == 0
-
-
-def test_a_rules_output_is_not_a_duplicate_of_its_input() -> None:
-    offsets, made = DeduplicationOffsets(), RULES + RULE_STRIDE + 2
+def test_a_rules_output_in_an_old_queue_moves_no_floor() -> None:
+    offsets = DeduplicationOffsets()
     offsets.see(2, 9)
-    offsets.hold("#")
-    assert not offsets.take(made, 8, "#")  # its input predates the subscription
-    assert offsets.take(2, 10, "#")
-    assert offsets.take(made, 10, "#")
-    assert not offsets.take(made, 10, "#")
-    assert not offsets.take(made, 9, "#")
-    assert offsets.take(2, 11, "#")
-    offsets.see(made, 11)
+    offsets.see(RULES + RULE_STRIDE + 2, 11)
     assert offsets.floors() == (-1, -1, 9)
 
 

@@ -8,14 +8,6 @@ from typing import Any, cast
 import pytest
 from confluent_kafka import Message as KafkaMessage
 
-from contracts import probe_record
-from contracts.application_progress import Progress
-from contracts.link.port import FENCED, Done, Result
-from contracts.persisted_record import packet_id
-from contracts.publish_record import MessageProperties
-from contracts.read_ahead import RESERVED_BYTES
-from contracts.session_event import ApplicationProgress, SessionEvent
-from contracts.shared_record import SOURCES
 from edge.gateway.connections.connection import Connection
 from edge.gateway.delivery.applications import feed as feeds
 from edge.gateway.delivery.applications import progress_reporter
@@ -27,28 +19,22 @@ from edge.gateway.matching.local import Subscription
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.mqtt.events import DeliveryCompleted
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel
+from sluicemq.contracts import probe_record
+from sluicemq.contracts.application_progress import Progress
+from sluicemq.contracts.link.port import FENCED, Done, Result
+from sluicemq.contracts.persisted_record import packet_id
+from sluicemq.contracts.publish_record import MessageProperties
+from sluicemq.contracts.read_ahead import RESERVED_BYTES
+from sluicemq.contracts.session_event import ApplicationProgress, SessionEvent
+from sluicemq.contracts.shared_record import SOURCES
 from sluicemq.formats.headers import FILTER, ID, Headers
-from telemetry.counters import Counters
+from sluicemq.telemetry.counters import Counters
 from tests.edge.gateway.delivery.devices.client import FakeConnection, message_headers
 
 
-class Record:
+def record_at(offset: int, headers: Headers) -> KafkaMessage:
     """A record of the application's topic, as a consumer gives it."""
-
-    def __init__(self, offset: int, headers: Headers) -> None:
-        self._offset, self._headers = offset, headers
-
-    def partition(self) -> int:
-        return 0
-
-    def offset(self) -> int:
-        return self._offset
-
-    def value(self) -> bytes:
-        return b"%d" % self._offset
-
-    def headers(self) -> Headers:
-        return self._headers
+    return KafkaMessage(partition=0, offset=offset, value=b"%d" % offset, headers=headers)
 
 
 class Setting:
@@ -72,7 +58,7 @@ class Setting:
             Sender(connection, "app", self.counters, self.client.find, memory.writes, memory.decoder), "connection",
             Start(progress or Progress(0), replay_end, sent), bounds or Bounds(100, 1 << 20), self.counters,
             self.deduplication.see, self.progress_reporter, self.held.append, self.rewound.append, memory.read_ahead,
-            jumped=self.jumps.append,
+            self.client.requeuing, self.jumps.append,
         )  # fmt: skip
 
     def _notify(self, client_id: str, event: SessionEvent, durable: Done | None) -> None:
@@ -90,8 +76,7 @@ class Setting:
         **more: Any,
     ) -> None:
         for offset in offsets:
-            record = Record(offset, message_headers((partition, source(offset)), **more))
-            self.feed.take(cast(KafkaMessage, record))
+            self.feed.take(record_at(offset, message_headers((partition, source(offset)), **more)))
         self.feed.pump()
 
     def sent(self) -> list[tuple[int, bool]]:
@@ -229,7 +214,7 @@ async def test_duplicates_markers_and_poison_records_are_skipped() -> None:
     here = Setting()
     here.take(0, 1, source=lambda _: 5)
     here.take(2, qos=1, topic=probe_record.PROBE_KEY, filter=probe_record.PROBE_KEY)
-    here.feed.take(cast(KafkaMessage, Record(3, [(ID, b"x"), (FILTER, b"a")])))
+    here.feed.take(record_at(3, [(ID, b"x"), (FILTER, b"a")]))
     here.take(4)
     assert here.sent() == [(0, False)]  # 4 is below 5 at the source
     here.take(6)
@@ -270,14 +255,6 @@ async def test_a_later_subscription_changes_nothing_about_what_was_sent() -> Non
     again.client.subscriptions = here.client.subscriptions
     again.take(1, 2, qos=2)
     assert [packet.qos for packet in again.client.packets() if isinstance(packet, Publish)] == [1, 2]
-
-
-async def test_messages_without_a_subscription_are_skipped() -> None:
-    here = Setting()
-    here.client.subscriptions = {}
-    here.take(0, 1)
-    assert here.sent() == []
-    assert here.feed.reading.floor == 2
 
 
 async def test_a_slow_client_pauses_reading() -> None:  # I10

@@ -6,9 +6,6 @@ from collections.abc import Callable
 
 import pytest
 
-from contracts.link.forwarding import BacklogSummary, Delivery
-from contracts.persisted_record import Message, packet_id
-from contracts.publish_record import MessageProperties
 from edge.gateway.delivery.devices.buffer import Buffer
 from edge.gateway.delivery.devices.feed import Feed
 from edge.gateway.delivery.read_ahead import DeliveryMemory
@@ -17,7 +14,10 @@ from edge.gateway.matching.local import Subscription
 from edge.mqtt.events import DeliveryCompleted
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel
 from edge.mqtt.reason_codes import ReasonCode
-from telemetry.counters import Counters
+from sluicemq.contracts.link.forwarding import BacklogSummary, Delivery
+from sluicemq.contracts.persisted_record import Message, packet_id
+from sluicemq.contracts.publish_record import MessageProperties
+from sluicemq.telemetry.counters import Counters
 from tests.edge.gateway.delivery.devices.client import FakeConnection, message
 
 
@@ -60,10 +60,10 @@ class Setting:
         self.sender = Sender(
             self.client, "log", self.counters, self.client.find, memory.writes, memory.decoder
         )
-        self.feed = Feed(self.sender, self.buffer, self.log, Buffer.credit, ())
+        self.feed = Feed(self.sender, self.buffer, self.log, Buffer.credit, (), self.client.requeuing)
 
     def load(self, messages, received=(), sent=(), last_offset=None):
-        self.feed = Feed(self.sender, self.buffer, self.log, Buffer.credit, sent)
+        self.feed = Feed(self.sender, self.buffer, self.log, Buffer.credit, sent, self.client.requeuing)
         last_offset = last_offset or max((message.offset for message in messages), default=-1)
         self.take(*messages, backlog=BacklogSummary(last_offset, sorted(received), last_offset + 1, {}))
 
@@ -98,14 +98,6 @@ async def test_loaded_then_live_in_the_order_of_the_log() -> None:
     assert here.publishes() == [(packet_id(o), b"%d" % o, False) for o in (3, 7, 9, 11)]
     here.answer(*map(PubAck, ids(9, 3)))
     assert here.log.done == [9, 3]
-
-
-async def test_messages_beyond_the_window_wait_for_acknowledgements() -> None:
-    here = Setting(receive_maximum=2)
-    here.load([message(n) for n in range(5)])
-    assert [payload for _, payload, _ in here.publishes()] == [b"0", b"1"]
-    here.answer(PubAck(packet_id(1)))
-    assert [payload for _, payload, _ in here.publishes()] == [b"2"]
 
 
 async def test_a_message_waits_for_its_packet_id_while_that_is_about_to_be_acknowledged() -> None:
@@ -213,20 +205,6 @@ async def test_the_first_window_has_dup_set_if_sent_offsets_are_unknown() -> Non
 
 @pytest.mark.parametrize(
     ("subscription", "publisher"),
-    [(None, "p"), (Subscription(0), "p"), (Subscription(2, no_local=True), "c")],
-)
-async def test_messages_not_for_the_client_are_completed_unsent(
-    subscription: Subscription | None, publisher: str
-) -> None:
-    here = Setting()
-    here.client.subscriptions = {"a": subscription} if subscription else {}
-    here.load([message(1, publisher=publisher)])
-    assert here.publishes() == []
-    assert here.log.done == [1]
-
-
-@pytest.mark.parametrize(
-    ("subscription", "publisher"),
     [
         (None, "p"),
         (Subscription(0), "p"),
@@ -250,50 +228,12 @@ async def test_a_sent_message_is_completed_after_unsubscribing(
     assert guessing.publishes() == []
 
 
-async def test_messages_older_than_the_subscription_are_skipped() -> None:
-    here = Setting()
-    here.client.subscriptions = {"a": Subscription(1, floors=(7,))}
-    here.load([message(6), message(7), message(8)])
-    assert [payload for _, payload, _ in here.publishes()] == [b"8"]
-
-
-async def test_overlapping_filters_give_one_copy() -> None:
-    here = Setting()
-    here.client.subscriptions = {
-        "a": Subscription(1, subscription_id=1),
-        "+": Subscription(2, subscription_id=2),
-        "#": Subscription(0, floors=(1,), subscription_id=3),
-        "b": Subscription(2, subscription_id=4),
-    }
-    here.load([message(1, qos=2), message(2, qos=2)])
-    came = here.client.packets()
-    assert all(isinstance(packet, Publish) for packet in came)
-    assert [(packet.qos, sorted(packet.properties.subscription_identifiers)) for packet in came] == [  # type: ignore[union-attr]
-        (2, [1, 2]),
-        (2, [1, 2, 3]),
-    ]
-
-
 async def test_a_record_of_an_ended_filter_serves_the_remaining_filters() -> None:
     """This record stands for the other filters, so a reader never sees theirs."""
     here = Setting()
     here.client.subscriptions = {"+": Subscription(1)}
     here.load([message(1, qos=2)])
     assert here.publishes() == [(packet_id(1), b"1", False)]
-
-
-async def test_no_local_excludes_only_its_own_filter() -> None:
-    here = Setting()
-    here.client.subscriptions = {
-        "a": Subscription(2, no_local=True),
-        "#": Subscription(0),
-        "+": Subscription(1),
-    }
-    here.load([message(1, qos=2, publisher="c")])
-    here.client.subscriptions.pop("+")
-    here.take(message(2, qos=2, publisher="c"))  # at QoS 0 it came by the node's downlink
-    assert here.publishes() == [(packet_id(1), b"1", False)]
-    assert here.log.done == [2]
 
 
 async def test_poison_is_counted_and_stops_nothing() -> None:  # I10

@@ -2,11 +2,12 @@
 
 import pytest
 
-from contracts import persisted_record, retained_record
-from contracts.publish_record import PublishRecord, encode_headers, routes_version_header
-from contracts.session_event import StoredChange, StoredHistory
+from edge.gateway.delivery.sender import Earlier
 from edge.gateway.matching.history import SubscriptionHistory
 from edge.gateway.matching.local import Subscription
+from sluicemq.contracts import persisted_record, retained_record
+from sluicemq.contracts.publish_record import PublishRecord, encode_headers, routes_version_header
+from sluicemq.contracts.session_event import StoredChange, StoredHistory
 from tests.edge.gateway.delivery.applications import test_feed as application
 from tests.edge.gateway.delivery.devices import test_feed as device
 from tests.edge.gateway.delivery.devices.client import message_headers
@@ -37,7 +38,7 @@ class Session:
         """(QoS, RETAIN) of what the next record of the log brings."""
         feed, message = self.setting.feed, persisted_record.decode(self.offset, b"c", b"x", headers)
         if self.is_application:
-            feed.take(application.Record(self.offset, headers))
+            feed.take(application.record_at(self.offset, headers))
             feed.pump()
         elif self.offset:
             self.setting.take(message)
@@ -86,7 +87,7 @@ async def test_a_new_subscription_does_not_inherit_the_queue_of_an_ended_one(ses
 async def test_a_superseded_retained_message_is_not_sent_after_the_loss_of_a_node():
     setting = device.Setting()
     for offset, headers in enumerate([live(6, retain=True), copy(5, is_new=True)]):
-        setting.sender.send(persisted_record.decode(offset, b"c", b"x", headers), dup=True, is_uncertain=True)
+        setting.sender.send(persisted_record.decode(offset, b"c", b"x", headers), Earlier.PROBABLY_SENT)
     assert [packet.retain for packet in setting.client.packets()] == [False]
 
 

@@ -7,8 +7,8 @@ from functools import partial
 from types import SimpleNamespace
 
 import pytest
+from websockets.frames import Frame, Opcode
 
-from bench.fleet import websocket
 from edge.gateway.access.admitted import Admitted
 from edge.gateway.access.authenticator import Authenticator, Entry
 from edge.gateway.admission import admission, limit, waiting_list
@@ -17,16 +17,16 @@ from edge.gateway.listeners.settings import ListenerSettings
 from edge.mqtt.packets import Connect, PingReq, Publish, Subscribe, Subscription, Will
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.writing import write_packet
-from identity import waiting
-from identity.answers import Skipped
-from identity.chain import OPEN, Chain
-from identity.providers.http_service import HttpProvider, ServiceCall
+from sluicemq.identity import waiting
+from sluicemq.identity.answers import Skipped
+from sluicemq.identity.chain import OPEN, Chain
+from sluicemq.identity.providers.http_service import HttpProvider, ServiceCall
 from tests.edge.gateway.access.harness import Quick
-from tests.edge.gateway.listeners.fake_gateway import open_listeners, within
+from tests.edge.gateway.listeners.fake_gateway import open_listeners
 from tests.edge.gateway.listeners.guarded.test_proxied import LINE
 from tests.edge.gateway.listeners.guarded.tls_clients import V5, client_context, heard, tls_client
 from tests.edge.gateway.listeners.test_websocket import request
-from tests.live.peers import eventually
+from tests.live.peers import eventually, within
 
 PLACES = 4
 
@@ -304,7 +304,7 @@ async def test_preferred_clients_pass_the_queue(preferred):
         await node.fill()
         reader, writer = await node.send(request(), node.listeners.websocket, "127.0.0.9")
         await within(reader.readuntil(b"\r\n\r\n"))
-        writer.write(websocket.frame(hello("backend")))
+        writer.write(Frame(Opcode.BINARY, hello("backend")).serialize(mask=True))
         await eventually(lambda: node.started[PLACES:] == ["backend"], "only the backend has started")
 
 

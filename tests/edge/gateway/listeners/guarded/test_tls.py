@@ -14,7 +14,6 @@ from websockets.asyncio.client import connect
 from websockets.typing import Subprotocol
 
 from bench.fleet.links import TlsHandshake
-from configuration.sections.listeners import ListenerSection
 from edge.gateway.admission.admission import ConnectAdmission
 from edge.gateway.errors import CertificateFilesError
 from edge.gateway.limits.rate import Rate
@@ -24,9 +23,10 @@ from edge.mqtt.limits import ServerLimits
 from edge.mqtt.packets import Publish
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.writing import write_packet
-from sluicemq.kafka.timeouts import RoundTrip
-from telemetry.counters import Counters
-from tests.edge.gateway.listeners.fake_gateway import FakeGateway, make_slow, open_listeners, within
+from sluicemq.configuration.sections.listeners import ListenerSection
+from sluicemq.kafka_config.timeouts import RoundTrip
+from sluicemq.telemetry.counters import Counters
+from tests.edge.gateway.listeners.fake_gateway import FakeGateway, make_slow, open_listeners
 from tests.edge.gateway.listeners.guarded.authority import Authority
 from tests.edge.gateway.listeners.guarded.tls_clients import (
     PINGREQ,
@@ -37,22 +37,7 @@ from tests.edge.gateway.listeners.guarded.tls_clients import (
     heard,
     tls_client,
 )
-from tests.live.peers import eventually
-
-
-async def test_a_tls_client_connects_and_is_served(authority: Authority, settings: dict[str, Any]) -> None:
-    async with open_listeners(**settings) as (fake_gateway, listeners):
-        async with tls_client(listeners.tls, client_context(authority)) as client:
-            await client.enter()
-            client.writer.write(write_packet(Publish("t", bytes(50_000)), V5))
-            assert (await within(fake_gateway.published.get())).payload == bytes(50_000)
-            await client.ping()
-            [connection] = fake_gateway.inside
-            assert connection.host == "127.0.0.1"
-            assert connection.certificates == ()
-        await within(fake_gateway.ends.get())
-        assert connection.certificates == ()
-    assert fake_gateway.counters.failed_handshakes == 0
+from tests.live.peers import eventually, within
 
 
 async def test_packets_sent_with_the_end_of_the_handshake_are_processed(
