@@ -8,7 +8,7 @@ from ssl import SSLContext
 
 from admin.errors import AdminError
 from sluicemq.formats.mount_points import MountPoint
-from tests.chaos.history import History
+from tests.chaos.history import History, Session
 from tests.chaos.plan import Options
 from tests.chaos.timeline import Timeline
 
@@ -41,6 +41,8 @@ class RunContext:
     """The clients that are connected and not about to leave."""
     draining: asyncio.Event = field(default_factory=asyncio.Event)
     """Set after the last fault: clients stop publishing, and offline ones reconnect."""
+    expect_acknowledgement: Callable[[Session, int], None] | None = None
+    """Is told the packet id of a session's latest arrival, in a run that can see what reaches the nodes."""
 
     def cluster_id(self, client_id: str) -> str:
         """A client's id as the cluster knows it, which includes its tenant."""

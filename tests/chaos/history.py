@@ -188,6 +188,8 @@ class Arrival:
     """The seconds for which the client then read nothing."""
     is_forgotten: bool = False
     """Whether the client never sent its PUBACK."""
+    is_unacknowledged: bool = False
+    """Whether its PUBACK or PUBCOMP has not reached the node on this connection. Only the simulation can tell."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -330,6 +330,8 @@ def record_arrival(
     session.arrivals.append(
         Arrival(packet.topic, number, packet.qos, now, connection, packet.retain, packet.dup, pause)
     )
+    if packet.qos and context.expect_acknowledgement:
+        context.expect_acknowledgement(session, packet.packet_id)
     if message and not packet.retain:
         message.delivered_at = min(message.delivered_at, now)
 

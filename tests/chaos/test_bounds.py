@@ -17,6 +17,7 @@ from tests.chaos.history import (
     Connection,
     Failure,
     Message,
+    Node,
 )
 from tests.chaos.report import verdict_table
 from tests.chaos.steady_traffic import EVERYTHING, GROUP, Traffic
@@ -242,6 +243,69 @@ class TestRetained:
         client = traffic.client("other").change("t", 1, 99.5)
         client.receive([90]).receive([0], retain=True).receive(range(91, 200))
         assert traffic.result() == result
+
+    @pytest.mark.parametrize(
+        ("ahead", "first_at", "violations"), [(5, 104.5, 0), (4, 104.5, 1), (5, 103.5, 1)]
+    )
+    def test_a_slow_client_may_be_the_only_one_to_have_seen_that_half(self, ahead, first_at, violations):
+        traffic = self.traffic(queued=10)
+        for message in traffic.messages[90:95]:
+            message.delivered_at = first_at + message.number - 90
+        client = traffic.client("other").change("t", 1, 99.5)
+        client.receive(range(90, 90 + ahead)).receive([0], retain=True).receive(range(90 + ahead, 200))
+        assert len(traffic.violations()) == violations
+
+
+class TestOfflineEdge:
+    """Nobody can know of a client that has moved to it."""
+
+    @pytest.mark.parametrize(
+        ("offline", "returns", "times", "violations"),
+        [
+            ((40, 90), ["edge1"], [80], 0),
+            ((40, 90), ["edge1"], [80, 81], 1),
+            ((40, 90), ["edge1"], [70], 1),
+            ((40, 90), ["gw2"], [80], 1),
+            ((40, 90), ["edge1", "gw2"], [80], 1),
+            ((40, 55), ["edge1"], [80], 1),
+            ((60, 90), ["edge1"], [80], 1),
+        ],
+    )
+    def test_the_previous_will_may_come_once_after_its_delay(self, offline, returns, times, violations):
+        traffic, will = Traffic(), Message("will", 0, 2, 1, ["gw1"], delay=30)
+        traffic.history.wills["will"] = [will]
+        traffic.history.offline.append(Failure(EDGE, "edge1", *offline))
+        client = traffic.client("other")
+        client.connection.will = will
+        for at, node in enumerate(returns, 50):
+            client.leave(at).connect(at + 0.5, node)
+        traffic.client("will").session.arrivals += [Arrival("will", 0, 2, at, 0) for at in times]
+        assert len(traffic.violations()) == violations
+
+    @pytest.mark.parametrize(
+        ("left", "offline_at", "numbers", "violations"),
+        [
+            ("edge2", 90, (90, 91, 88, 89), 0),
+            ("edge2", 90, (90, 91, 89, 88), 1),
+            ("edge2", 90, (91, 90, 88, 89), 1),
+            ("edge2", 100, (90, 91, 88, 89), 2),
+            ("gw1", 90, (90, 91, 88, 89), 2),
+        ],
+    )
+    def test_its_messages_may_pass_only_those_in_another_uplink(self, left, offline_at, numbers, violations):
+        traffic = Traffic()
+        history = traffic.history
+        history.nodes = history.nodes | {"edge2": Node("", 4, is_edge=True)}
+        history.offline.append(Failure(EDGE, "edge1", offline_at, 102))
+        history.publishers["t"] = (
+            traffic.client("other", node=left).leave(99.5).connect(99.6, "edge1").session.client
+        )
+        for message in traffic.messages[88:92]:
+            message.sent_through, message.delivered_at = [left], 102
+        for message in traffic.messages[90:92]:
+            message.sent_through, message.spooled_by = ["edge1"], "edge1"
+        traffic.client().receive([*range(88), *numbers, *range(92, 200)])
+        assert len(traffic.violations()) == violations
 
 
 @pytest.mark.parametrize(

@@ -63,6 +63,28 @@ class TestDevice:
         assert count(away([]), 10).result() == (9, {Excuse.COUNTED_UNACKNOWLEDGED: 1})
 
     @pytest.mark.parametrize(
+        ("unacknowledged", "counted", "violations"), [(5, 15, 0), (5, 16, 1), (0, 15, 5)]
+    )
+    def test_a_message_stays_queued_until_its_acknowledgement_reaches_the_node(
+        self, unacknowledged, counted, violations
+    ):
+        traffic, acknowledged = Traffic(stored=20), 85 - unacknowledged
+        client = traffic.client().receive(range(acknowledged))
+        client.receive(range(acknowledged, 85), is_unacknowledged=True)
+        client.leave(99.5).connect(124.5).receive(range(95, 200))
+        assert len(count(traffic, counted).violations()) == violations
+
+    @pytest.mark.parametrize(("counted", "violations"), [(11, 0), (12, 1)])
+    def test_a_redelivery_does_not_stand_for_the_publishers_second_copy(self, counted, violations):
+        traffic = Traffic(stored=20)
+        traffic.messages[80].sent_through.append("gw2")
+        traffic.client(is_application=True).receive(range(81)).receive(range(80, 200))
+        client = traffic.client().receive(range(80)).receive([80], is_unacknowledged=True)
+        client.leave(90.5).connect(90.6).receive(range(80, 85))
+        client.leave(99.5).connect(124.5).receive(range(95, 200))
+        assert len(count(traffic, counted).violations()) == violations
+
+    @pytest.mark.parametrize(
         ("role", "at", "counted", "violations"),
         [
             (STORE, 130, 0, 0),
@@ -125,6 +147,17 @@ def test_a_clean_sessions_overflow_is_counted(disconnected, dropped, violations)
     traffic.client(is_persistent=False).receive(range(82)).leave(99.5, OVERFLOWED)
     count(traffic, at=105, disconnected_slow=disconnected, dropped_disconnected=dropped)
     assert traffic.result() == (violations, {Excuse.SESSION_ENDED: 8})
+
+
+@pytest.mark.parametrize(
+    ("resends", "copies", "counted", "violations"), [(1, 1, 1, 0), (1, 1, 2, 1), (1, 2, 1, 1), (0, 1, 1, 1)]
+)
+def test_a_copy_at_qos_0_can_be_dropped_although_a_resend_arrives(resends, copies, counted, violations):
+    traffic = Traffic()
+    traffic.messages[90].sent_through += ["gw2"] * resends
+    client = traffic.client(qos=0).receive(range(90)).leave(99.5).connect(100.5)
+    client.receive([90] * copies).receive(range(91, 200))
+    assert len(count(traffic, dropped_disconnected=counted).violations()) == violations
 
 
 def test_the_totals_have_each_processs_latest_drop_counters():

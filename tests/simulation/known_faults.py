@@ -35,37 +35,6 @@ def _waits_behind_a_publish_in_its_uplink(scenario, _run, violation):
     return is_at_an_edge and "full_headers" in limits.traits_of(scenario.tiny)
 
 
-def _is_overtaken_through_an_offline_edge(scenario, run, violation):
-    newer = re.search(r"is late for .+, after (#\d+)", violation.text)
-    if newer is None or "grow" not in scenario.faults:
-        return False
-    older = _published(run, message_in(violation.text))
-    spooled_by = _published(run, f"{older.topic}{newer[1]}").spooled_by
-    return spooled_by is not None and spooled_by not in older.sent_through
-
-
-def _follows_half_a_queue(_scenario, run, violation):
-    subscribe = re.search(r"is missing for the SUBSCRIBE of (\S+) at ([\d.]+) s", violation.text)
-    if subscribe is None:
-        return False
-    history, value = run.history, _published(run, message_in(violation.text))
-    client, asked_at = subscribe[1], float(subscribe[2]) - 0.05  # The text has rounded it.
-    session = next(
-        (each for each in history.sessions if each.client == client and each.ended_at > asked_at), None
-    )
-    ahead = []
-    for arrival in session.arrivals if session else ():
-        message = history.published[arrival.topic][arrival.number]
-        if arrival.at < asked_at:
-            continue
-        if not arrival.retain:
-            ahead.append((arrival.at, message))
-        elif message is value:
-            waiting = sum(live.acknowledged_at < ahead[0][0] for _, live in ahead)
-            return 2 * waiting >= history.limits.queued
-    return False
-
-
 def _counts_what_an_unserved_edge_delivered(scenario, run, violation):
     counts = re.search(r"store has counted (\d+), but at most (\d+)", violation.text)
     if counts is None or "upgrade" not in scenario.faults:
@@ -102,22 +71,11 @@ KNOWN_FAULTS = {
         (30324, 30339, 30351),
         _waits_behind_a_publish_in_its_uplink,
     ),
-    "moved-to-offline-edge": KnownFault(
-        "While no coordinator runs, a publisher that moves to a spooling edge overtakes its earlier messages.",
-        (),  # It is rare. Seed 5341 finds it at commit bad647dd.
-        _is_overtaken_through_an_offline_edge,
-    ),
     "late-acknowledgements-counted": KnownFault(
         "An edge delivers a full queue while no coordinator runs. The next forwarder counts those messages as "
         "dropped before their acknowledgements have left the uplink.",
         (),  # It is rare. Seed 33 finds it at the commit that added this entry.
         _counts_what_an_unserved_edge_delivered,
-    ),
-    "half-queue-unseen": KnownFault(
-        "Live messages fill half of a queue and pass a retained copy. The verdict allows that, but counts only those "
-        "that some client has received by then, and a slow reader may be the only one.",
-        (),  # It is rare. Seed 191 finds it at commit aed6c4c1.
-        _follows_half_a_queue,
     ),
 }
 

@@ -24,6 +24,7 @@ from tests.chaos.plan import Options
 from tests.chaos.verdict import judge
 from tests.chaos.workload import Workload
 from tests.simulation import limits, logins, store, tenants
+from tests.simulation.acknowledgements import watch_acknowledgements
 from tests.simulation.backups import Backups
 from tests.simulation.clients import Bystanders, any_client_of
 from tests.simulation.cluster import KAFKA, Cluster
@@ -181,8 +182,9 @@ def _run(scenario, cluster):
     contexts = [
         RunContext(options, tenants.TenantTimeline(timeline, tenant), own, tenant=tenant)
         for tenant, own in run.tenants.items()
-    ]
-    asyncio.run(_drive(scenario, cluster, run, contexts or [RunContext(options, timeline, history)]))
+    ] or [RunContext(options, timeline, history)]
+    watch_acknowledgements(contexts)
+    asyncio.run(_drive(scenario, cluster, run, contexts))
     run.violations += [Violation(RECOVERY, "exit", crash) for crash in cluster.crashes]
     verdicts = {tenant: judge(own) for tenant, own in run.tenants.items()}
     verdicts[""] = tenants.judge_drops(history, run.tenants) if run.tenants else judge(history)

@@ -72,8 +72,13 @@ def _has_reconnected(evidence: Evidence, client: str, connection: Connection, by
     return any(later.opened_at < by for later in _later_connections(evidence, client, connection))
 
 
-def _has_resumed(evidence: Evidence, client: str, connection: Connection, by: float) -> bool:
-    return any(later.accepted_at < by for later in _later_connections(evidence, client, connection))
+def _resumptions(evidence: Evidence, client: str, connection: Connection, by: float) -> list[Connection]:
+    return [later for later in _later_connections(evidence, client, connection) if later.accepted_at < by]
+
+
+def _is_unknown_at(evidence: Evidence, connection: Connection, at: float) -> bool:
+    """Whether an edge accepted a connection while it was offline, and has not been able to report it since."""
+    return any(at <= outage.over_at for outage in evidence.health.offline_at_connect(connection))
 
 
 def _check_will(
@@ -85,10 +90,11 @@ def _check_will(
     noticed_at = connection.closed_at if connection.end == ABANDONED else ended_at
     earliest_at, due_at = ended_at, clock.after(noticed_at, delay + DUE)
     may_come = is_due = connection.accepted_at <= ended_at < NEVER and connection.end != DISCONNECTED
+    resumptions: list[Connection] = []
     if delay:  # A client that returns within the delay cancels its will [MQTT-3.1.3-9].
         earliest_at += delay - CLOCK_ERROR
         latest_at = clock.after(noticed_at, delay + CLOSING + CLOCK_ERROR)
-        may_come &= not _has_resumed(evidence, client, connection, by=earliest_at)
+        resumptions = _resumptions(evidence, client, connection, by=earliest_at)
         is_due &= not _has_reconnected(evidence, client, connection, by=latest_at)
     case = Case(Guarantee.WILLS, "due" if is_due else "not due")
     state = f"{connection.end} at {ended_at:.1f} s" if ended_at < NEVER else "still connected"
@@ -106,13 +112,17 @@ def _check_will(
     at = times[0]
     if at > due_at:
         return case.violated(f"{name} came at {at:.1f} s, after {due_at:.1f} s")
-    if may_come and earliest_at <= at:
+    is_caused = may_come and earliest_at <= at
+    if is_caused and not resumptions:
         return case
     causes = [
         at_node(evidence, Excuse.NODE_LOST, failure, client)
         for failure in evidence.history.failed(min(ended_at, at), min(ended_at + RECENT, at), (), node)
         if not failure.follows_outage or _has_reconnected(evidence, client, connection, at)
     ]
+    if is_caused and all(_is_unknown_at(evidence, later, earliest_at) for later in resumptions):
+        return_at = resumptions[0].opened_at
+        causes.insert(0, Cause(Excuse.OFFLINE_EDGE, f"the return after {connection.will}", return_at, 1))
     if connection.accepted_at == NEVER:  # Only the broker knows whether it had accepted the client.
         causes.insert(
             0, Cause(Excuse.NO_CONNACK, f"the CONNECT with {connection.will}", connection.opened_at, 1)

@@ -3,6 +3,7 @@
 The counts are totals, so they are compared with the totals of what the other checks have found missing.
 """
 
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import repeat
 from operator import attrgetter
@@ -135,16 +136,18 @@ def _check_clean_sessions(evidence: Evidence) -> Iterator[Case]:
 
 
 def _unreceived_at_qos_0(evidence: Evidence) -> int:
-    """A persistent session does not keep these either, so they too can end with a connection."""
+    """A persistent session does not keep these either, so they too can end with a connection.
+
+    A resent PUBLISH is a new message [MQTT-4.3.2-5], so one copy can be dropped although another arrives.
+    """
     persistent = (subscriber for subscriber in evidence.subscribers if subscriber.session.is_persistent)
-    return sum(
-        message.max_copies
-        for subscriber in persistent
-        for topic in subscriber.receptions
-        for message in topic.messages
-        if message.number not in topic.first_at
-        and (message.qos == 0 or 0 in topic.levels(message.sent_at, message.routed_at))
-    )
+    count = 0
+    for topic in (topic for subscriber in persistent for topic in subscriber.receptions):
+        arrived = Counter(arrival.number for arrival in topic.live)
+        for message in topic.messages:
+            if message.qos == 0 or 0 in topic.levels(message.sent_at, message.routed_at):
+                count += max(message.max_copies - arrived[message.number], 0)
+    return count
 
 
 def _unreceived(evidence: Evidence, subscriber: Subscriber) -> int:

@@ -3,7 +3,7 @@
 from bisect import bisect_right, insort
 from collections.abc import Iterator
 
-from tests.chaos.history import Arrival, Message
+from tests.chaos.history import Arrival, Connection, Message
 from tests.chaos.verdict.cases import Case, Guarantee
 from tests.chaos.verdict.excuses import Cause, Excuse
 from tests.chaos.verdict.queues import appended_from
@@ -35,10 +35,15 @@ def _check_topic(evidence: Evidence, subscriber: Subscriber, reception: Receptio
             yield case
             continue
         causes = []
-        if not any(map(message.precedes, ahead)):
+        if not (overtaking := list(filter(message.precedes, ahead))):
             excuse = Excuse.SPOOLED if message.spooled_by else Excuse.DUE_TOGETHER
             bound = sum(not earlier.precedes(ahead[0]) for earlier in messages[: ahead[0].number])
             causes = [Cause(excuse, f"the publish of {ahead[0]}, for {client}", ahead[0].sent_at, bound)]
+        elif all(_may_pass_offline(evidence, message, later) for later in overtaking):
+            first = overtaking[0]
+            bound = sum(_may_pass_offline(evidence, earlier, first) for earlier in messages[: first.number])
+            event = f"the publish of {first}, for {client}"
+            causes = [Cause(Excuse.OFFLINE_EDGE, event, first.sent_at, bound)]
         elif evidence.health.may_follow(message, ahead[-1]) and not _was_assured(
             subscriber, reception, message, arrival
         ):
@@ -47,6 +52,28 @@ def _check_topic(evidence: Evidence, subscriber: Subscriber, reception: Receptio
         yield case.violated(f"{message.described} is late for {receiver}, after #{ahead[-1].number}").unless(
             *causes
         )
+
+
+def _may_pass_offline(evidence: Evidence, older: Message, newer: Message) -> bool:
+    """Whether a publisher left a message in an edge's uplink, and moved to an edge that was offline.
+
+    That one has accepted it without the cluster, so nobody could make the newer message wait.
+    """
+    is_in_uplink = (
+        evidence.history.nodes[older.sent_through[-1]].is_edge and newer.sent_at < older.delivered_at
+    )
+    if not is_in_uplink or newer.spooled_by is None or newer.spooled_by in older.sent_through:
+        return False
+    return any(map(evidence.health.offline_at_connect, _connections_of(evidence, newer)))
+
+
+def _connections_of(evidence: Evidence, message: Message) -> Iterator[Connection]:
+    """Those on which it can have been sent."""
+    publisher = evidence.history.publishers.get(message.topic)
+    for session in (session for session in evidence.history.sessions if session.client == publisher):
+        for connection in session.connections:
+            if connection.accepted_at <= message.acknowledged_at and message.sent_at <= connection.ended_at:
+                yield connection
 
 
 def _was_assured(subscriber: Subscriber, reception: Reception, message: Message, arrival: Arrival) -> bool:

@@ -10,7 +10,7 @@ from tests.chaos.history import CLOCK_ERROR, GATEWAY, KAFKA, NEVER, STORE, Histo
 from tests.chaos.verdict.excuses import Cause, Excuse
 from tests.chaos.verdict.health import DUE, RECENT, Deadlines, Health
 from tests.chaos.verdict.periods import Period, outside
-from tests.chaos.verdict.repeats import copies_of
+from tests.chaos.verdict.repeats import Copy, copies_of
 from tests.chaos.verdict.subscriptions import Reception, covers, held, receptions
 
 _ROUTED_ON = 30.0
@@ -141,18 +141,18 @@ class Queue:
         copies = copies_of(self.sessions)
         for topic, messages in self._history.published.items():
             for message in messages if covers(self._group, topic) else ():
-                times = [copy.arrival.at for copy in copies.get((topic, message.number), ())]
-                yield from self._entries_of(message, times, self._deadlines.due_at(message))
+                arrived = copies.get((topic, message.number), ())
+                yield from self._entries_of(message, arrived, self._deadlines.due_at(message))
 
     def _own_entries(self, reception: Reception) -> Iterator[Entry]:
-        times, forgotten = defaultdict(list), set()
+        copies, forgotten = defaultdict(list), set()
         for arrival in reception.live:
             if arrival.is_forgotten:
                 forgotten.add(arrival.number)
             else:
-                times[arrival.number].append(arrival.at)
+                copies[arrival.number].append(Copy(reception.session, arrival))
         for message in (message for message in reception.messages if message.qos):
-            arrived, gone_at = times[message.number], self._deadlines.due_at(message)
+            arrived, gone_at = copies[message.number], self._deadlines.due_at(message)
             if message.number in forgotten:  # It stays in the queue, however many others pass it.
                 gone_at = NEVER
             elif not arrived and message.max_copies == 1:
@@ -168,8 +168,11 @@ class Queue:
                 at = next((at for at in copies if change.sent_at < at <= min(due_at, until)), NEVER)
                 yield Entry(change.sent_at, change.acknowledged_at, at, min(at, due_at))
 
-    def _entries_of(self, message: Message, arrived: Sequence[float], gone_at: float) -> Iterator[Entry]:
-        """One for each time that it was published."""
+    def _entries_of(self, message: Message, copies: Sequence[Copy], gone_at: float) -> Iterator[Entry]:
+        """One for each time that it was published. Only an acknowledgement that reaches the node removes one."""
+        arrived = [copy.arrival.at for copy in copies if not copy.arrival.is_unacknowledged]
+        held_until = [copy.connection.ended_at for copy in copies if copy.arrival.is_unacknowledged]
+        gone_at = max([gone_at, *held_until])
         for index in range(min(message.max_copies, self._publishes.get((message.topic, message.number), 1))):
             latest = self._health.ready_at(message) + DUE if index else message.routed_at
             at = arrived[index] if index < len(arrived) else NEVER

@@ -9,6 +9,7 @@ from tests.chaos.verdict.cases import Case, Guarantee
 from tests.chaos.verdict.duplicates import resent_to
 from tests.chaos.verdict.excuses import Cause, Excuse
 from tests.chaos.verdict.health import DUE, IN_TRANSIT, RECENT, Health
+from tests.chaos.verdict.periods import Period
 from tests.chaos.verdict.receivers import Evidence, Subscriber
 from tests.chaos.verdict.repeats import Copy
 from tests.chaos.verdict.subscriptions import UNSUBSCRIBED, Reception
@@ -94,7 +95,9 @@ def _check_read(
         if any(later.retain and later.sent_at < overtaken_at for later in messages[current.number + 1 :]):
             causes.append(Cause(Excuse.REPLACED, event, asked_at, topics))
         has_followed = any(value.number >= current.number for value in arrived(deadline)) or until < deadline
-        if has_followed and 2 * _routed(subscriber, asked_at, overtaken_at) >= evidence.history.limits.queued:
+        copies = (arrival.at for arrival in reception.arrivals if arrival.retain and arrival.at > asked_at)
+        waiting = _waiting(subscriber, Period(asked_at, overtaken_at), copied_at=next(copies, until))
+        if has_followed and 2 * waiting >= evidence.history.limits.queued:
             causes.append(Cause(Excuse.HALF_QUEUE, event, asked_at, topics))
     causes += subscriber.queue.dropping(asked_at, subscribe.acknowledged_at, due_at)
     return case.violated(f"the value {current.described} is missing for {event}", due_at).unless(*causes)
@@ -133,10 +136,19 @@ def _check_race(
         )
 
 
-def _routed(subscriber: Subscriber, start: float, end: float) -> int:
-    return sum(
-        start < message.delivered_at <= end for topic in subscriber.receptions for message in topic.messages
-    )
+def _waiting(subscriber: Subscriber, held: Period, copied_at: float) -> int:
+    """The live messages that the client's node can have held back in a period.
+
+    Some subscriber has received them by its end. Or they were acknowledged by then, and this client, which may be
+    slow and their only subscriber, gets them ahead of the copy.
+    """
+    count = 0
+    for topic in subscriber.receptions:
+        for message in topic.messages:
+            is_routed = held.start < message.delivered_at <= held.end
+            is_ahead = held.start < topic.first_at.get(message.number, NEVER) < copied_at
+            count += is_routed or (is_ahead and message.acknowledged_at <= held.end)
+    return count
 
 
 def _is_new(reception: Reception, subscribe: Change) -> bool:
