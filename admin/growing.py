@@ -1,4 +1,4 @@
-"""Adds partitions to `tbmq.msg.all`, during a pause of the coordinators.
+"""Adds partitions to `tbmq.msg.all` or changes its ordering rules, during a pause of the coordinators.
 
 Offsets are stored by partition, so new partitions need no migration. But many MQTT topics move to another partition,
 and nothing orders two partitions. A topic's new messages could overtake its old ones in any reader that is behind.
@@ -8,16 +8,20 @@ So nobody may write, and every reader that promises an order must have passed th
 import sqlite3
 import time
 from collections.abc import Callable, Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 
 from admin.errors import AdminError, KafkaUnavailableError
 from sluicemq.contracts.consumer_groups import sessions_group
+from sluicemq.formats.errors import RecordError
 from sluicemq.formats.message_table import PROBE_KEY
 lazy from admin.backup.barriers import router_position
 lazy from admin.backup.groups import ApplicationGroups
 lazy from admin.backup.logs import Logs
 lazy from admin.cluster.integrations import current_worker
 lazy from admin.cluster.states import ALIVE, StateReader
+lazy from sluicemq.contracts import delayed_record
+lazy from sluicemq.contracts.ordering import OrderingRules, TopicPartitioner
+lazy from sluicemq.kafka_io.settings_log import SettingsLog
 lazy from sluicemq.kafka_io.topics import partition_count
 
 SECONDS_TO_CATCH_UP = 90.0
@@ -29,20 +33,22 @@ _ACCEPT = "or accept with --allow-reordering that newer messages overtake these"
 
 def grow(
     logs: Logs,
-    partitions: int,
+    partitions: int | None,
+    rules: OrderingRules | None,
     notify: Callable[[str], None],
     seconds: float = SECONDS_TO_CATCH_UP,
     *,
     allows_reordering: bool = False,
 ) -> bool:
-    """Give `tbmq.msg.all` this many partitions. False if it has them already.
+    """Give `tbmq.msg.all` these partitions and rules, also below mount points. False if it has them already.
 
     Args:
         logs: The cluster.
-        partitions: The new count.
+        partitions: The new count; None for the present one.
+        rules: Likewise.
         notify: Gets what it waits for.
         seconds: How long the readers may take to catch up.
-        allows_reordering: Whether groups of APPLICATIONs and Kafka integrations may be behind.
+        allows_reordering: Whether groups of APPLICATIONs, Kafka integrations and delayed messages may be overtaken.
 
     Raises:
         AdminError: A precondition is unmet, and nothing was changed. The message names the missing step.
@@ -53,15 +59,24 @@ def grow(
             f"Kafka has no topic {topic}: check --topic-prefix, or run `sluicemq topics create`."
         )
     count = partition_count(logs.kafka, topic)
+    partitions = partitions or count
     if partitions < count:
         raise AdminError(
             f"{topic} has {count} partitions, and Kafka cannot remove any: give at least {count}, or restore a"
             " backup into a new cluster."
         )
-    if partitions > count:
+    settings = SettingsLog(logs.kafka, logs.topics).read()
+    rules = rules or OrderingRules(settings.rules.patterns)
+    has_new_rules = rules != settings.rules
+    is_changing = has_new_rules or partitions > count
+    if is_changing:
         await_preconditions(logs, notify, seconds, allows_reordering=allows_reordering)
+    if has_new_rules:
+        if not allows_reordering:
+            _require_same_schedulers(logs, settings.rules, rules)
+        settings.replace_rules(rules)
     logs.inspector.add_partitions(topic, partitions)
-    return partitions > count
+    return is_changing
 
 
 def await_preconditions(
@@ -132,6 +147,20 @@ def _require_groups_caught_up(logs: Logs) -> None:
             f"The group {group!r} of APPLICATIONs has undelivered messages: start a coordinator and let a"
             f" member read them, {_ACCEPT}."
         )
+
+
+def _require_same_schedulers(logs: Logs, old: OrderingRules, new: OrderingRules) -> None:
+    """The rules also choose the partition of `tbmq.msg.delayed`, and nothing orders two schedulers."""
+    count = partition_count(logs.kafka, logs.topics.delayed)
+    before, after = TopicPartitioner(old, count), TopicPartitioner(new, count)
+    for message in logs.delayed():
+        with suppress(RecordError):  # as the scheduler does
+            topic, _ = delayed_record.decode_key(message.key)
+            if before.partition(topic) != after.partition(topic):
+                raise AdminError(
+                    f"Delayed messages wait for {topic.decode(errors='replace')!r}, whose ordering key would change:"
+                    f" let a coordinator publish them, cancel them, {_ACCEPT} if they are due together."
+                )
 
 
 def _integration_obstacles(states: StateReader, waited: float) -> Iterator[tuple[str, str]]:

@@ -42,9 +42,9 @@ def establish_rules(
 def require_rules(found: OrderingRules, wanted: OrderingRules) -> None:
     """Raise AdminError if the cluster's rules are not those wanted."""
     # Up to 0.5.0 the default was `sparkplug` alone, and scripts name it to check a cluster that has the default.
-    names_the_default = found == DEFAULT_RULES and wanted.patterns == (SPARKPLUG,)
-    if found != wanted and not names_the_default:
+    names_the_default = found.patterns == DEFAULT_RULES.patterns and wanted.patterns == (SPARKPLUG,)
+    if found.patterns != wanted.patterns and not names_the_default:
         raise AdminError(
-            f"This cluster's ordering rules are '{found}', not '{wanted}', and cannot change after its creation:"
-            " omit --ordering-rule, or use a new topic prefix or data folder."
+            f"This cluster's ordering rules are '{found}', not '{wanted}', and cannot change without a pause:"
+            " omit --ordering-rule, or give it to `sluicemq topics grow` or `sluicemq up --grow`."
         )

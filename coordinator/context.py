@@ -11,13 +11,14 @@ from coordinator.logs import Logs
 from coordinator.services import Services
 from sluicemq.contracts.kafka_topics import parse_topic_properties
 from sluicemq.contracts.link.port import Log
-from sluicemq.contracts.ordering import TopicPartitioner
+from sluicemq.contracts.ordering import RULES_KEY_PREFIX, TopicPartitioner
 from sluicemq.contracts.record_sizes import RECORD_LIMIT, packet_limit
 from sluicemq.contracts.sharing import sharing_in
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
-from sluicemq.kafka_config.errors import PartitionsChangedError
+from sluicemq.kafka_config.errors import KafkaNotReadyError, PartitionsChangedError
 from sluicemq.kafka_config.timeouts import round_trip
 from sluicemq.kafka_io.appender import Appender
+from sluicemq.kafka_io.batches import Batch
 from sluicemq.kafka_io.destinations import Destinations
 from sluicemq.kafka_io.recipient_lists import RecipientLists
 from sluicemq.kafka_io.settings_log import SettingsLog
@@ -55,6 +56,8 @@ class CoordinatorContext:
         self.tenants_offset = self.settings_log.next_offset
         """From which `TenantUpdates` keeps them current. The settings log's own copy changes in other threads."""
         self.partitioner = TopicPartitioner(self.settings_log.rules, partitions[self.topics.publishes])
+        self._rules_key = next(iter(self.settings_log.rules_keys), RULES_KEY_PREFIX)
+        self._on_fatal = on_fatal
         limits = topic_setting(self.kafka, [self.topics.publishes], RECORD_LIMIT)
         self.max_packet_size = packet_limit(int(limits.get(self.topics.publishes, 0)))
         """The largest packet that the topics allowed at startup."""
@@ -84,6 +87,13 @@ class CoordinatorContext:
     def write_state(self, key: bytes, value: bytes | None) -> None:
         """Append to the log of states, without waiting. Any thread may call it."""
         self._loop.call_soon_threadsafe(self.logs.append, Log.STATES, key, value)
+
+    def check_rules(self, states: Batch) -> None:
+        """Exit if these new records replace them. A node that was frozen during the pause has the old keys (I18)."""
+        is_replaced = any((record.key() or b"").startswith(self._rules_key) for record in states.records)
+        if is_replaced and self._on_fatal is not None:
+            problem = "The ordering rules have changed since this process started: start it again."
+            self._on_fatal(KafkaNotReadyError(problem))
 
     def unacknowledged(self) -> int:
         """`Appender.pending` of both appenders."""

@@ -1,4 +1,4 @@
-"""`--ordering-rule`, for the commands that create or check a cluster's topics."""
+"""`--ordering-rule`, for the commands that create, check or grow a cluster's topics."""
 
 from typing import Annotated
 
@@ -14,7 +14,7 @@ OrderingRule = Annotated[
         "--ordering-rule",
         metavar="RULE",
         help="Keep related topics in one order: a pattern such as `devices/{id}/#`, `sparkplug` or `none`."
-        " Repeatable; fixed when the cluster is created.",
+        " Repeatable; an existing cluster's rules change only by growing.",
         show_default="the cluster's rules; sparkplug and tenant-sparkplug for a new one",
     ),
 ]

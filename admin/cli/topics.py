@@ -322,6 +322,8 @@ def _rules_line(
         return f"Warning: {error}"
     if required:
         require_rules(found, required)
+    if found.patterns and not found.below_mount_points:
+        return f"Ordering rules: {found}\nThey apply below mount points only after `sluicemq topics grow`."
     return f"Ordering rules: {found}"
 
 

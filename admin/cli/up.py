@@ -220,7 +220,7 @@ def up(
     ] = RESERVE_MIB,
     grow: Annotated[
         bool,
-        typer.Option("--grow", help="If the cluster has fewer partitions than --partitions, add them first."),
+        typer.Option("--grow", help="First give an existing cluster these --partitions and --ordering-rule."),
     ] = False,
 ) -> None:
     """Run Kafka, the router and the gateways on this machine until Ctrl-C.
@@ -232,8 +232,8 @@ def up(
 
     With `--kafka` or `--kafka-config` it uses an existing cluster, and creates the topics that are missing there.
     """
-    if grow and partitions is None:
-        raise UsageError("--grow needs the new count: add --partitions N.")
+    if grow and partitions is None and not ordering_rule:
+        raise UsageError("--grow needs the new count or rules: add --partitions N or --ordering-rule RULE.")
     if ws_port is None:
         ws_port = WEBSOCKET_PORT if port else 0
     if admin_port is None:

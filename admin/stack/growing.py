@@ -15,16 +15,21 @@ _BATCH_SECONDS = 5  # the router stores its position so often
 
 
 def grow_stack(options: StackOptions, notify: Callable[[str], None]) -> None:
-    """Give an existing cluster `options.partitions`, if it has fewer. Raises as `embedded_stack` and `grow` do."""
+    """Give an existing cluster `options.partitions` and `ordering_rules`. Raises as `embedded_stack` and `grow` do."""
     topics = KafkaTopics(options.topic_prefix)
-    wanted = options.partitions or 0
     count = _current_count(options, topics)
-    if not 0 < count < wanted:
+    wanted = max(options.partitions or 0, count)
+    rules = options.ordering_rules
+    if not count or (wanted == count and rules is None):
         return
-    notify(f"Growing {topics.publishes} from {count} to {wanted} partitions; clients can connect afterwards")
+    change = (
+        f"from {count} to {wanted} partitions" if wanted > count else f"with the ordering rules '{rules}'"
+    )
+    notify(f"Growing {topics.publishes} {change}; clients can connect afterwards")
     without_nodes = replace(
         options,
         partitions=count,
+        ordering_rules=None,
         gateways=0,
         edges=0,
         coordinators=0,
@@ -36,7 +41,7 @@ def grow_stack(options: StackOptions, notify: Callable[[str], None]) -> None:
     with embedded_stack(without_nodes) as stack, opened_logs(stack.connection, topics) as logs:
         await_preconditions(logs, notify, _SECONDS_TO_CATCH_UP)
         stack.supervisor.stop_part("router")
-        grow(logs, wanted, notify)
+        grow(logs, wanted, rules, notify)
 
 
 def _current_count(options: StackOptions, topics: KafkaTopics) -> int:

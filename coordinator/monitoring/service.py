@@ -111,6 +111,7 @@ class MonitoringService:
         await asyncio.to_thread(self._context.reader.unfollow, topics.traces, topics.states)
 
     def _take_states(self, batch: Batch) -> None:
+        self._context.check_rules(batch)
         self._tenant_updates.take(batch)
         if self._context.config.sys_interval:
             self._broker_topics.take(batch)

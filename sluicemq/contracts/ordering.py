@@ -1,6 +1,8 @@
 """Ordering keys: rules that put related MQTT topics into one Kafka partition, and so into one order (I3).
 
-Stored offsets depend on the mapping from topic to partition, so it must never change for existing rules.
+Stored offsets depend on the mapping from topic to partition, so it must never change for stored rules. It depends on
+nothing but the topic: if it depended on which tenants exist, a new one would move topics under traffic. So a rule is
+tried behind every prefix that could be a mount point, the shortest first, and that prefix begins the key.
 """
 
 import json
@@ -12,12 +14,13 @@ from dataclasses import dataclass
 
 from sluicemq.contracts.partitioner import partition_of
 from sluicemq.formats.errors import ContractError, RecordError, TopicError
+from sluicemq.formats.mount_points import MAX_MOUNT_POINT_BYTES, TENANT_TOPIC_PREFIX
 from sluicemq.formats.topics import DELAYED_PREFIX, EXCLUSIVE_PREFIX, parse_share, validate_filter
 
 SPARKPLUG = "spBv1.0/{group}/+/{node}/#"
 """A Sparkplug B edge node numbers its own messages and those of its devices in one sequence."""
 TENANT_SPARKPLUG = f"{{tenant}}/{SPARKPLUG}"
-"""The same under a mount point of one level."""
+"""The same under a mount point of one level. It gives the keys that `SPARKPLUG` gives there."""
 MAX_RULES = 32
 """Every publish is matched against the rules."""
 MAX_RULE_LENGTH = 256
@@ -30,6 +33,13 @@ _PRESETS = {"sparkplug": SPARKPLUG, "tenant-sparkplug": TENANT_SPARKPLUG}
 _NONE = "none"
 _KEY_LEVEL = re.compile(r"\{[\w-]+\}")
 _MISTYPED_LEVEL = re.compile(r"[{}]|^<.*>$|^\*+$")
+_MOUNT_LEVEL = "(?:[^/$][^/]*+/)"
+_MOST_MOUNT_LEVELS = (MAX_MOUNT_POINT_BYTES + 1) // 2
+_MOUNT_ROOT = (
+    rf"{_MOUNT_LEVEL}{{0,{_MOST_MOUNT_LEVELS}}}?(?:^|(?!\$))"
+    rf"|{re.escape(TENANT_TOPIC_PREFIX)}{_MOUNT_LEVEL}{{1,{_MOST_MOUNT_LEVELS}}}+(?=\$)"
+)
+"""Matches nothing, or what `MountPoint.topic` can put before a client's own topic."""
 
 
 @dataclass(frozen=True)
@@ -40,6 +50,8 @@ class OrderingRules:
     """
 
     patterns: tuple[str, ...] = ()
+    below_mount_points: bool = True
+    """Whether they also match tenants' own topics. Like the patterns, it can change only during a pause."""
 
     def __post_init__(self) -> None:
         if len(self.patterns) > MAX_RULES:
@@ -64,15 +76,18 @@ class OrderingRules:
 
     def encode(self) -> tuple[bytes, bytes]:
         """Key and value of a record. The key is unique, so compaction never replaces an earlier record."""
-        return RULES_KEY_PREFIX + uuid.uuid4().hex.encode(), json.dumps({"rules": self.patterns}).encode()
+        value = json.dumps({"rules": self.patterns, "below_mount_points": self.below_mount_points})
+        return RULES_KEY_PREFIX + uuid.uuid4().hex.encode(), value.encode()
 
     @classmethod
     def decode(cls, value: bytes) -> OrderingRules:
         """Read a record's value; raises `RecordError` if it is malformed."""
         try:
             match json.loads(value):
-                case {"rules": list(patterns)} if all(isinstance(pattern, str) for pattern in patterns):
-                    return cls(tuple(patterns))
+                case {"rules": list(patterns), **others} if all(
+                    isinstance(pattern, str) for pattern in patterns
+                ):
+                    return cls(tuple(patterns), others.get("below_mount_points") is True)
         except (ValueError, ContractError) as error:
             raise RecordError(str(error)) from None
         raise RecordError('expected {"rules": ["PATTERN", ...]}')
@@ -87,10 +102,14 @@ class TopicPartitioner:
         patterns = rules.patterns if partitions > 1 else ()
         # One expression with a group for each rule, so that a topic costs one match however many rules there are.
         alternatives = "|".join(f"({_expression(pattern)})" for pattern in patterns)
-        self._match = re.compile(alternatives.encode(), re.DOTALL).fullmatch if patterns else None
+        expression = f"({_MOUNT_ROOT if rules.below_mount_points else ''})(?:{alternatives})"
+        self._match = re.compile(expression.encode(), re.DOTALL).fullmatch if patterns else None
+        # Most topics match no rule. A search for the rules' texts shows that faster than a match at each level.
+        texts = {re.escape(max(re.split("[/+#]", _as_filter(pattern)), key=len)) for pattern in patterns}
+        self._has_text = re.compile("|".join(sorted(texts)).encode()).search
         self._keys: dict[int | None, tuple[slice, tuple[bytes]]] = {}
         """By a rule's group: where its key levels are among all groups, and its key if it has no such level."""
-        group = 1
+        group = 2  # the first has the mount point
         for pattern in patterns:
             key_levels = len(_KEY_LEVEL.findall(pattern))
             self._keys[group] = slice(group, group + key_levels), (pattern.encode(),)
@@ -103,11 +122,12 @@ class TopicPartitioner:
 
     def for_producer(self, topic: bytes) -> int:
         """As `partition`, but `BY_RECORD_KEY` without a matching rule: librdkafka's murmur2 is much faster."""
-        found = self._match and self._match(topic)
+        found = self._match and self._has_text(topic) and self._match(topic)
         if not found:
             return BY_RECORD_KEY
         key_levels, own_key = self._keys[found.lastindex]
-        return zlib.crc32(b"/".join(found.groups()[key_levels] or own_key)) % self.partitions
+        groups = found.groups()
+        return zlib.crc32(groups[0] + b"/".join(groups[key_levels] or own_key)) % self.partitions
 
 
 def _as_filter(pattern: str) -> str:

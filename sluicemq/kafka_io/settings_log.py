@@ -72,21 +72,32 @@ class SettingsLog:
         self.append([cluster_version.encode(version)])
 
     @property
+    def rules_keys(self) -> list[bytes]:
+        """The keys of all proposed rules. The first one counts."""
+        return [key for key in self._others if key.startswith(RULES_KEY_PREFIX)]
+
+    @property
     def rules(self) -> OrderingRules:
-        """The first stored rules; empty if there are none. Final once any other shared topic exists.
+        """The first stored rules; empty if there are none. Once another shared topic exists, only a pause changes them.
 
         An invalid record is an error. Never guess: that would split a topic's order.
         """
-        for key, value in self._others.items():
-            if key.startswith(RULES_KEY_PREFIX):
-                try:
-                    return OrderingRules.decode(value)
-                except RecordError as error:
-                    raise KafkaNotReadyError(
-                        f"The ordering rules in {self.topics.states} are invalid ({error}):"
-                        f" write a corrected record with the key {key.decode(errors='replace')!r}"
-                    ) from None
-        return OrderingRules()
+        if not (keys := self.rules_keys):
+            return OrderingRules()
+        try:
+            return OrderingRules.decode(self._others[keys[0]])
+        except RecordError as error:
+            raise KafkaNotReadyError(
+                f"The ordering rules in {self.topics.states} are invalid ({error}):"
+                f" write a corrected record with the key {keys[0].decode(errors='replace')!r}"
+            ) from None
+
+    def replace_rules(self, rules: OrderingRules) -> None:
+        """Only during a pause, and after `read`. If it is interrupted, the old rules or the new ones apply."""
+        new_key, value = rules.encode()
+        first, *outvoted = self.rules_keys or [new_key]
+        self.append((key, None) for key in outvoted)  # they would become the first
+        self.append([(first, value)])
 
     def reports(self) -> list[ComponentState]:
         """The components' last status reports."""

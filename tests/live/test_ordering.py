@@ -35,8 +35,9 @@ async def run_edge_node(gateway, group, number):
 
 
 @pytest.mark.also_real
-async def test_every_kind_of_subscriber_gets_each_node_in_sequence(connect, gw1, gw2, unique):
-    group, hosts = f"spBv1.0/{unique('group')}", {}
+@pytest.mark.parametrize("root", ["customers/acme/", ""], ids=["of a tenant", "plain"])
+async def test_every_kind_of_subscriber_gets_each_node_in_sequence(connect, gw1, gw2, unique, root):
+    group, hosts = f"{root}spBv1.0/{unique('group')}", {}
     for kind in ("clean", "device", "app"):
         for qos in (0, 2):
             client_id = unique(kind).replace("-", "x")
@@ -49,7 +50,9 @@ async def test_every_kind_of_subscriber_gets_each_node_in_sequence(connect, gw1,
         assert sorted(int(message.payload) for message in messages) == sorted(SEQUENCE * NODES), name
         streams = defaultdict(list)  # QoS 0 deliveries are not ordered against those at QoS 1 and 2
         for message in messages:
-            streams[message.topic.split("/")[3], message.qos > 0].append(int(message.payload))
+            streams[message.topic.removeprefix(root).split("/")[3], message.qos > 0].append(
+                int(message.payload)
+            )
         assert streams == {key: sorted(stream) for key, stream in streams.items()}, name
 
     retained = {f"{group}/{topic.format(f'n{number}')}" for topic in TOPICS[::4] for number in range(NODES)}

@@ -14,6 +14,7 @@ from coordinator.fencing import node_transactional_id
 from edge.client import Client, ConnectionLostError
 from edge.mqtt.packets import Connect, Subscription
 from sluicemq.contracts.cluster_version import UNNUMBERED
+from sluicemq.contracts.ordering import OrderingRules
 from sluicemq.contracts.state_record import GatewayState
 from sluicemq.contracts.trace_record import TraceSwitch, encode_switch
 from sluicemq.contracts.wall_clock import epoch_ms
@@ -339,11 +340,12 @@ async def replace_router(stage):
 
 @fault(weight=0.0)
 async def grow(stage):
-    """`tbmq.msg.all` gets more partitions, by the documented steps. A seed has this last, or not at all."""
+    """`tbmq.msg.all` gets more partitions, and perhaps rules, by the manual. A seed has this last, or not at all."""
     cluster, timeline = stage.cluster, stage.context.timeline
     nodes = [cluster.components[name] for name in (*cluster.gateways, *cluster.coordinators)]
     router = cluster.components["router"]
     partitions = cluster.layout.partitions + stage.random.choice((1, 2, 4))
+    rules = OrderingRules(("sim/{feature}/#",)) if partitions % 2 else None
     async with AsyncExitStack() as paused:
         await paused.enter_async_context(stage.failing(ROUTER, "router", "will be stopped", only_delays=True))
         for node in nodes:
@@ -357,7 +359,7 @@ async def grow(stage):
         await asyncio.to_thread(router.process.router.store_position)
         router.restart_seconds = None
         router.process.kill()
-        has_grown = await asyncio.to_thread(try_to_grow, KAFKA_ADDRESS, cluster.topics, partitions)
+        has_grown = await asyncio.to_thread(try_to_grow, KAFKA_ADDRESS, cluster.topics, partitions, rules)
         timeline.announce(f"FAULT growing to {partitions} partitions is {'done' if has_grown else 'refused'}")
         await asyncio.sleep(stage.random.uniform(0, 8.0))
         for component in (router, *nodes):

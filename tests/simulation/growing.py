@@ -10,10 +10,10 @@ from tests.simulation.kafka.inspector import Inspector
 log = logging.getLogger(__name__)
 
 
-def try_to_grow(kafka, topics, partitions):
+def try_to_grow(kafka, topics, partitions, rules=None):
     """Whether the command accepts."""
     try:
-        return grow(Logs(kafka, topics, Inspector()), partitions, log.info, seconds=5.0)
+        return grow(Logs(kafka, topics, Inspector()), partitions, rules, log.info, seconds=5.0)
     except AdminError as error:
         log.warning("%s", error)
         return False

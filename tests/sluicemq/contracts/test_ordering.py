@@ -8,6 +8,7 @@ from sluicemq.contracts import state_record
 from sluicemq.contracts.ordering import BY_RECORD_KEY, DEFAULT_RULES, OrderingRules, TopicPartitioner
 from sluicemq.contracts.partitioner import partition_of
 from sluicemq.formats.errors import ContractError, RecordError
+from sluicemq.formats.mount_points import MountPoint
 from sluicemq.formats.topics import matches
 
 CRC32_CHECK = 0xCBF43926  # the standard check value, of "123456789"
@@ -55,10 +56,36 @@ def test_the_first_matching_rule_applies():
 )
 def test_rules_match_like_topic_filters(levels, last, topics):
     pattern = "/".join([*levels, last])
-    partitioner = TopicPartitioner(OrderingRules((pattern,)), 2)
+    partitioner = TopicPartitioner(OrderingRules((pattern,), below_mount_points=False), 2)
     for topic in filter(None, map("/".join, topics)):
         is_keyed = partitioner.for_producer(topic.encode()) != BY_RECORD_KEY
         assert is_keyed == matches(pattern.replace("{k}", "+"), topic)
+
+
+RULES = ["sparkplug", "config/{id}", "commands/{id}/#", "alarms/#", "$aws/things/{id}/#", "{site}/line/+"]
+RELATED = [
+    ("spBv1.0/g/NBIRTH/n", "spBv1.0/g/DDATA/n/alarms"),
+    ("config/7", "commands/7/config/8"),
+    ("alarms", "alarms/a/b"),
+    ("$aws/things/7/shadow", "$aws/things/7/jobs"),
+    ("north/line/1", "north/line/2"),
+]
+
+
+@given(st.lists(st.sampled_from(["a", "é", "."]), min_size=1, max_size=60).map("/".join))
+def test_related_topics_share_a_key_below_any_mount_point_but_not_across_two(name):
+    for related in RELATED:
+        own, other = (partitions(RULES, *map(MountPoint(each).topic, related)) for each in (name, "other"))
+        assert len(own) == 1
+        assert own != other
+
+
+def test_the_rules_of_an_earlier_release_keep_their_partitions():
+    stored = OrderingRules.decode(b'{"rules": ["devices/{id}/#", "{tenant}/meters/{id}/#"]}')
+    before, after = (TopicPartitioner(rules, 1 << 32) for rules in (stored, OrderingRules(stored.patterns)))
+    assert before.for_producer(b"acme/devices/7/state") == BY_RECORD_KEY
+    assert before.partition(b"devices/123456789") == after.partition(b"devices/123456789") == CRC32_CHECK
+    assert before.partition(b"acme/meters/7") == after.partition(b"acme/meters/7")
 
 
 @pytest.mark.parametrize(
@@ -83,7 +110,8 @@ def test_invalid_rules(rules, message):
 
 def test_the_rules_record_round_trips():
     key, value = DEFAULT_RULES.encode()
-    assert value == b'{"rules": ["spBv1.0/{group}/+/{node}/#", "{tenant}/spBv1.0/{group}/+/{node}/#"]}'
+    rules = b'["spBv1.0/{group}/+/{node}/#", "{tenant}/spBv1.0/{group}/+/{node}/#"]'
+    assert value == b'{"rules": %b, "below_mount_points": true}' % rules
     assert OrderingRules.decode(value) == DEFAULT_RULES
     assert key != DEFAULT_RULES.encode()[0]
     with pytest.raises(RecordError):  # so readers of status records skip it
