@@ -2,6 +2,7 @@
 
 * Up to 0.6.0, an exchange's record had a `state`, and its events could be `q2_begun`, `q2_confirmed` and
   `q2_released`. In release 9f661f1, `q2_begun` preceded the message, so only a search tells whether that was written.
+* Up to 0.6.0, a presence message with too many new subscribers waited under the key `presence:<sequence>`.
 * Before 0.2.0, a gateway published its clients' wills, each after a `will_begun`. It delayed a will itself, between an
   `ended` with `will_delay` and a second one. The session was `lingering` meanwhile.
 """
@@ -15,6 +16,8 @@ import msgspec
 
 from admin.upgrade.unconfirmed import AnnouncedWill, BegunExchange, NewRecord
 from sluicemq.contracts import session_event, session_record
+from sluicemq.contracts.presence_record import PresenceChange, messages_of
+from sluicemq.contracts.publish_record import PublishRecord, encode_headers
 from sluicemq.contracts.session_event import ConnectionEnded, ExchangesChanged, SessionEvent
 from sluicemq.contracts.session_record import CONNECTED, InboundExchange, SessionRecord, WillPart
 from sluicemq.formats.errors import RecordError
@@ -23,6 +26,7 @@ from sluicemq.kafka_io.batches import offset_of
 from sluicemq.kafka_io.records import record_headers
 
 _OLD_EVENTS = ("q2_begun", "q2_confirmed", "q2_released", "will_begun")
+_PRESENCE = b"\0\0presence:"
 
 
 class _Fields(msgspec.Struct):
@@ -49,6 +53,7 @@ class OldPartition:
         """Takes all records of `tbmq.client.session`, and the events that they do not reflect yet."""
         self.announced: list[AnnouncedWill] = []
         self.has_old_events = False
+        self._presence: dict[bytes, PresenceChange] = {}
         self._exchanges: dict[bytes, BegunExchange] = {}
         """Those that are stored, by key."""
         self._lingering: dict[bytes, SessionRecord] = {}
@@ -63,12 +68,19 @@ class OldPartition:
     @property
     def is_current(self) -> bool:
         """Whether there is nothing to convert."""
-        return not (self._exchanges or self.announced or self.has_old_events)
+        return not (self._exchanges or self._presence or self.announced or self.has_old_events)
 
     @property
     def unconfirmed(self) -> list[BegunExchange]:
         """The exchanges of which no record or event says that their message was written."""
         return [exchange for same_id in self._unconfirmed.values() for exchange in same_id]
+
+    def presence_messages(self) -> Iterator[NewRecord]:
+        """The records to append to `tbmq.msg.all`. They need no routes, because the next router loads them all."""
+        for change in sorted(self._presence.values(), key=lambda change: change.sequence):
+            headers = encode_headers(PublishRecord("", b"", node=change.node, qos=1))
+            for topic, payload in messages_of(change):
+                yield NewRecord(payload, topic.encode(), headers)
 
     def records(self, found: Container[BegunExchange | AnnouncedWill]) -> Iterator[NewRecord]:
         """The records to append to `tbmq.client.session`, given what a search has found."""
@@ -77,6 +89,8 @@ class OldPartition:
             yield NewRecord(confirmed if self._is_written(exchange, found) else None, key)
         for key, session in self._lingering.items():
             yield NewRecord(session_record.encode(replace(session, state=CONNECTED, ended_at_ms=0)), key)
+        for key in self._presence:
+            yield NewRecord(None, key)
         for will in self.announced:
             if will in found:
                 yield NewRecord(None, session_record.will_key(will.client_id, will.connection))
@@ -101,6 +115,10 @@ class OldPartition:
 
     def _take_record(self, record: Message) -> None:
         key = record.key() or b""
+        if _PRESENCE in key:
+            with suppress(msgspec.DecodeError):
+                self._presence[key] = msgspec.json.decode(record.value() or b"", type=PresenceChange)
+            return
         client_id, part = session_record.decode_key(key)
         fields = _fields_of(record)
         if isinstance(part, int):
@@ -153,7 +171,8 @@ def _latest_old(stored: Iterable[Message]) -> Iterable[Message]:
     old: dict[bytes | None, Message] = {}
     for record in stored:
         fields = _fields_of(record)
-        if fields.packet_id or fields.state == "lingering" or fields.begun_at_ms is not None:
+        is_presence = record.value() is not None and _PRESENCE in (record.key() or b"")
+        if is_presence or fields.packet_id or fields.state == "lingering" or fields.begun_at_ms is not None:
             old[record.key()] = record
         else:
             old.pop(record.key(), None)

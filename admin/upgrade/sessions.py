@@ -14,11 +14,13 @@ from admin.upgrade.old_sessions import OldPartition
 from admin.upgrade.producer import upgrade_producer
 from admin.upgrade.unconfirmed import Search
 from sluicemq.contracts.consumer_groups import sessions_group
+from sluicemq.contracts.ordering import TopicPartitioner
 from sluicemq.kafka_io import Message, TopicPartition
 from sluicemq.kafka_io.clients import new_consumer
 from sluicemq.kafka_io.groups.members import committed_offsets
 from sluicemq.kafka_io.groups.positions import Positions
 from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.ordering import read_rules
 from sluicemq.kafka_io.ranges import RangeReader
 from sluicemq.kafka_io.transactions import transaction
 
@@ -59,12 +61,15 @@ def convert_sessions(cluster: Cluster, progress: Progress) -> None:
         with transaction(producer, kafka) as opened:
             opened.produce(topics.retained, *record)
 
+    partitioner = TopicPartitioner(read_rules(kafka, topics), offsets.partition_count(topics.publishes))
     for number, partition in partitions.items():
         if partition.is_current:
             continue
         with transaction(producer, kafka) as opened:
             for record in partition.records(search.found):
                 opened.produce(topics.sessions, *record, number)
+            for record in partition.presence_messages():
+                opened.produce(topics.publishes, *record, partitioner.partition(record.key))
             if partition.has_old_events:
                 for record in partition.events(unread(number), search.found):
                     opened.produce(topics.session_requests, *record, number)

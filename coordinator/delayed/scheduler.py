@@ -116,35 +116,23 @@ class Scheduler(GroupRole[DelayedPartition]):
             while partition.to_cancel:  # all of them, before any can be published
                 cancelled = list(islice(partition.to_cancel, _BATCH_MESSAGES))
                 self._finish(batch, partition, cancelled, [delayed_record.CANCELLED], [])
-            now_ms = epoch_ms()
-            if due := partition.timers.take_due(now_ms, _BATCH_MESSAGES, _BATCH_BYTES):
+            if due := partition.timers.take_due(epoch_ms(), _BATCH_MESSAGES, _BATCH_BYTES):
                 batch.changed.add(number)
                 self._publish(batch, partition, due)
-            partition.timers.retry_postponed(now_ms)
 
     def _publish(
         self, batch: GroupBatch[DelayedPartition], partition: DelayedPartition, due: list[tuple[bytes, int]]
     ) -> None:
         records = self._reader.at(self._topics.delayed, partition.number, [offset for _, offset in due])
         now_ms = epoch_ms()
-        found = [(key, records[offset]) for key, offset in due if offset in records]
-        messages = [self._message(record, now_ms) for _, record in found]
-        finished: list[bytes] = []
+        found = {key: self._message(records[offset], now_ms) for key, offset in due if offset in records}
         ready: list[Prepared] = []
-        outcomes = self._publisher.prepare(messages, lambda index: position_of(found[index][1]))
-        for (key, record), outcome in zip(found, outcomes, strict=True):
-            client_id = h.first(record_headers(record), h.CLIENT_ID) or b""
-            if outcome is None or partition.timers.is_blocked(client_id):
-                partition.timers.postpone(
-                    key, delayed_record.decode_due(record_headers(record)), client_id, now_ms
-                )
-                continue
-            finished.append(key)
+        for key, outcome in zip(found, self._publisher.prepare(list(found.values())), strict=True):
             if isinstance(outcome, Result):
                 log.warning("Dropped the delayed message %r: %s", key[:120], outcome.error)
             else:
                 ready.append(outcome)
-        self._finish(batch, partition, finished, [], ready)
+        self._finish(batch, partition, list(found), [], ready)
         for key, offset in due:
             if offset not in records:
                 partition.remove(key)

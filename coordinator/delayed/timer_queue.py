@@ -8,9 +8,6 @@ from collections.abc import Iterator
 
 from sluicemq.contracts.deadlines import drop_outdated
 
-RETRY_MS = 1_000
-"""How long postponed messages wait; pending routes are pruned that often."""
-
 
 class TimerQueue:
     """The waiting messages of one partition, by due time, then in the log's order."""
@@ -18,8 +15,6 @@ class TimerQueue:
     def __init__(self) -> None:
         self._entries: dict[bytes, tuple[int, int]] = {}  # key -> (offset, bytes)
         self._heap: list[tuple[int, int, bytes]] = []
-        self._postponed: dict[bytes, list[tuple[int, int, bytes]]] = {}  # heap entries, by publisher
-        self._retry_at_ms = 0
 
     def __len__(self) -> int:
         return len(self._entries)
@@ -47,27 +42,9 @@ class TimerQueue:
     def take_due(self, now_ms: int, most: int, most_bytes: int) -> list[tuple[bytes, int]]:
         """The (key, offset) of due messages, earliest first, up to a count and a total size.
 
-        They still count; `remove` those that were published, and `postpone` the others.
+        They still count; `remove` them once they are published.
         """
         return list(self._due(now_ms, most, most_bytes))
-
-    def postpone(self, key: bytes, due_ms: int, publisher: bytes, now_ms: int) -> None:
-        """Set a message from `take_due` aside. It keeps its due time, and so its place in the order."""
-        if not self._postponed:
-            self._retry_at_ms = now_ms + RETRY_MS
-        self._postponed.setdefault(publisher, []).append((due_ms, self._entries[key][0], key))
-
-    def is_blocked(self, publisher: bytes) -> bool:
-        """Whether a publisher has a postponed message, which its later ones must not overtake (I3)."""
-        return publisher in self._postponed
-
-    def retry_postponed(self, now_ms: int) -> None:
-        """Make postponed messages due again, once they have waited and all other due ones had their turn."""
-        if now_ms >= self._retry_at_ms and not self._has_due(now_ms):
-            for entries in self._postponed.values():
-                for entry in entries:
-                    heapq.heappush(self._heap, entry)
-            self._postponed.clear()
 
     def _due(self, now_ms: int, most: int, most_bytes: int) -> Iterator[tuple[bytes, int]]:
         while most > 0 and most_bytes > 0 and self._has_due(now_ms):

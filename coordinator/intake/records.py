@@ -101,7 +101,7 @@ def _content(
 
 
 def _spooled(record: Message, node: str, incarnation: str, first: SpoolPosition) -> list[Entry]:
-    """If one of the messages has to wait, the record is read again and those before it are skipped as duplicates."""
+    """If the record is read again, the messages that have taken effect are skipped as duplicates."""
     entries: list[Entry] = []
     before = offset_of(record) - 1
     for sequence, (ms, key, value, headers) in enumerate(unpack(record.value()), first.sequence):

@@ -13,7 +13,7 @@ backlog nor an outage of Kafka publishes the wills of a healthy edge's clients.
 import asyncio
 import re
 import time
-from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import override
 
 from coordinator.context import CoordinatorContext
@@ -182,7 +182,7 @@ class Intake(GroupRole[IntakePartition]):
 
     def _decide(self, records: Mapping[Source, Sequence[Entry]], decided: Mapping[Source, Effects]) -> None:
         entries = [(source, entry) for source in decided for entry in records.get(source, ())]
-        # Duplicates are left out, or their pending routes could use up the batch's room at every attempt.
+        # Duplicates are left out, because they need neither routes nor room in a quota.
         wanted = [
             entry.content
             if isinstance(entry.content, InboundMessage) and not source.is_duplicate(entry)
@@ -190,19 +190,9 @@ class Intake(GroupRole[IntakePartition]):
             for source, entry in entries
         ]
         messages = [message for message in wanted if message is not None]
-        origins = [origin for origin, message in zip(entries, wanted, strict=True) if message is not None]
-        verdicts = iter(
-            self._publisher.prepare(messages, lambda index: _key(*origins[index])) if messages else ()
-        )
-        postponed: set[Source] = set()
+        verdicts = iter(self._publisher.prepare(messages) if messages else ())
         for (source, entry), message in zip(entries, wanted, strict=True):
-            prepared = _NO_MESSAGE if message is None else next(verdicts)
-            if prepared is None:  # its pending routes do not fit until the router has loaded some
-                postponed.add(source)
-            elif source not in postponed:
-                source.apply(entry, prepared, decided[source])
-        for source in postponed:
-            self._reader.pause(source, _RETRY)
+            source.apply(entry, _NO_MESSAGE if message is None else next(verdicts), decided[source])
 
     def _begin(self, uplink: Uplink, *, expires: bool) -> Effects | None:
         """An uplink's effects before its records; None if it has no part in this batch."""
@@ -223,11 +213,6 @@ class Intake(GroupRole[IntakePartition]):
         elif uplink.state.lease_ms and not uplink.is_announced:
             uplink.announce(effects)
         return effects
-
-
-def _key(source: Source, entry: Entry) -> Hashable:
-    """The envelope tells apart the spooled messages of one record."""
-    return source.topic, source.partition, entry.offset, entry.envelope
 
 
 def _epoch(uplink: Uplink) -> tuple[str, int] | None:

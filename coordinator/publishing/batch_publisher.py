@@ -4,33 +4,21 @@ A message's retained record and the events of its QoS 2 exchange are part of the
 While there are transformations, the router hands back the value to retain instead (hooked_retention.py).
 """
 
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 
 from coordinator.context import CoordinatorContext
-from coordinator.publishing.delayed_publisher import DelayedPublisher, SpooledMessage
-from coordinator.publishing.delayed_quota import delayed_bytes
-from coordinator.publishing.hooked_retention import HookedRetention
-from coordinator.publishing.records import (
-    HookedMessage,
-    Prepared,
-    PublishRecords,
-    retained_headers,
-    without_routes,
-)
+from coordinator.publishing.decision import PublishDecision
+from coordinator.publishing.records import HookedMessage, Prepared, PublishRecords, retained_headers
 from coordinator.retained.quota import RetainedQuota
-from coordinator.subscriptions.pending_routes import RoutesTooLargeError
-from coordinator.subscriptions.route_headers import Header, RouteHeaders, RouteWaits
+from coordinator.subscriptions.route_headers import Header, RouteHeaders
 from sluicemq.contracts import retained_record, session_event
 from sluicemq.contracts.hooked_record import PASSED_PREFIX, Notice
 from sluicemq.contracts.link.port import InboundMessage, Result
-from sluicemq.contracts.link.publishing import DELAYED_QUOTA_EXCEEDED, RETAINED_QUOTA_EXCEEDED
 from sluicemq.contracts.record_sizes import ENVELOPE_BYTES, packet_limit, record_bytes
 from sluicemq.contracts.retained_record import RetainedRecord
 from sluicemq.contracts.session_event import ExchangesChanged
-from sluicemq.formats.errors import TopicError
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
-from sluicemq.formats.topics import DELAYED_PREFIX
 from sluicemq.kafka_config.errors import KafkaNotReadyError
 from sluicemq.kafka_io import KafkaError, Message
 from sluicemq.kafka_io.producing import OnDelivery
@@ -52,16 +40,15 @@ class BatchPublisher:
         self,
         context: CoordinatorContext,
         routes: RouteHeaders,
-        delaying: DelayedPublisher,
+        decision: PublishDecision,
         retained: RetainedQuota,
     ) -> None:
-        self.hooks = HookedRetention(context, retained)
+        self.hooks = decision.retention
         self._kafka = context.kafka
         self._topics = context.topics
         self._partitioner = context.partitioner
         self._routes = routes
-        self._waits = RouteWaits()
-        self._delaying = delaying
+        self._decision = decision
         self._retained = retained
         self._records = PublishRecords(context.topics, context.partitioner)
         self._max_bytes = MAX_PACKET_BYTES + ENVELOPE_BYTES + _ADDED_BYTES
@@ -69,26 +56,15 @@ class BatchPublisher:
     @property
     def has_delay_room(self) -> bool:
         """Whether the quota allows another delayed message."""
-        return self._delaying.quota.has_room()
+        return self._decision.delayed_quota.has_room()
 
     @property
     def has_retained_room(self) -> bool:
         """Whether the quota has enough room for an edge to acknowledge retained messages without asking."""
         return not any(usage.is_nearly_full for usage in self._retained.usage())
 
-    def prepare(
-        self, messages: Sequence[InboundMessage], key_of: Callable[[int], Hashable] | None = None
-    ) -> list[Prepared | Result | None]:
-        """Pass the barrier (I2) and the quotas. Room that is reserved for a retained message lapses if it is unused.
-
-        Args:
-            messages: In order.
-            key_of: For a caller that retries: names the message at an index, equally in each attempt.
-
-        Returns:
-            For each message: what to `write`, why it is rejected, or None if its pending routes do not fit yet. Its
-            publisher's later messages must then wait too (I3).
-        """
+    def prepare(self, messages: Sequence[InboundMessage]) -> list[Prepared | Result]:
+        """Pass the barrier (I2) and the quotas. Returns for each message what to `write`, or why it is rejected."""
         sizes = [
             record_bytes(message.topic.encode(), message.payload, message.headers) for message in messages
         ]
@@ -98,28 +74,13 @@ class BatchPublisher:
         found = self._routes.of(
             [(message.topic, message.qos, size) for message, size in zip(messages, sizes, strict=True)]
         )
-        outcomes: list[Prepared | Result | None] = []
-        delayed = delayed_size = 0
-        for index, (message, size, routes) in enumerate(zip(messages, sizes, found, strict=True)):
-            if size > self._max_bytes:
-                outcomes.append(
-                    Result(f"{size} bytes exceed the cluster's limit; see NETTY_MAX_PAYLOAD_SIZE")
-                )
-            elif message.topic.startswith(DELAYED_PREFIX):
-                wanted = delayed + 1, delayed_size + delayed_bytes(message)
-                outcomes.append(self._delay(message, *wanted))
-                if isinstance(outcomes[-1], Prepared):
-                    delayed, delayed_size = wanted
-            elif isinstance(routes, RoutesTooLargeError):
-                outcomes.append(self._after_waiting(message, key_of(index), routes) if key_of else None)
-            elif message.retain and not self.hooks.admit(message):
-                outcomes.append(RETAINED_QUOTA_EXCEEDED)
-            else:
-                read = self._routes.subscriptions_read if message.retain else None
-                outcomes.append(
-                    Prepared(message, routes, read, version=self._routes.version if message.qos else ())
-                )
-        return outcomes
+        read = self._routes.subscriptions_read
+        return [
+            self._decision.decide(message, routes, self._routes.version if message.qos else (), read)
+            if size <= self._max_bytes
+            else Result(f"{size} bytes exceed the cluster's limit; see NETTY_MAX_PAYLOAD_SIZE")
+            for message, size, routes in zip(messages, sizes, found, strict=True)
+        ]
 
     def write_retained(self, transaction: Transaction, records: Sequence[RetainedRecord | Notice]) -> None:
         """Add notices, and the result of `hooks.records_of`, to an open transaction."""
@@ -131,10 +92,6 @@ class BatchPublisher:
             transaction.produce(
                 self._topics.retained, record.record.payload or None, record.topic.encode(), headers
             )
-
-    def postpone(self, message: InboundMessage) -> Prepared:
-        """Turn a message that must wait into a delayed one, which the scheduler retries. Later ones may overtake it."""
-        return Prepared(message, slot=self._delaying.slot_after(0, message.topic))
 
     def write(
         self, transaction: Transaction, prepared: Sequence[Prepared], delivered: Delivered | None = None
@@ -190,30 +147,6 @@ class BatchPublisher:
         key, headers = notice.encode()
         transaction.produce(self._topics.retained, None, key, headers, on_delivery=report)
 
-    def _after_waiting(
-        self, message: InboundMessage, key: Hashable, error: RoutesTooLargeError
-    ) -> Prepared | Result | None:
-        waiting_since = self._waits.ended(key, error, is_retained=message.retain)
-        if waiting_since is None:
-            return None
-        if message.retain and not self.hooks.admit(message):
-            return RETAINED_QUOTA_EXCEEDED
-        return without_routes(message, waiting_since)
-
-    def _delay(self, message: InboundMessage, count: int, size: int) -> Prepared | Result:
-        """`count` and `size` include the earlier delayed messages of its batch."""
-        try:
-            if isinstance(message, SpooledMessage):
-                return Prepared(message, slot=self._delaying.slot(message.topic, message.published_at_ms))
-            slot = self._delaying.slot(message.topic)
-        except TopicError as error:
-            return Result(str(error))
-        return (
-            Prepared(message, slot=slot)
-            if self._delaying.quota.has_room(count, size)
-            else DELAYED_QUOTA_EXCEEDED
-        )
-
     def _produce(
         self,
         transaction: Transaction,
@@ -229,8 +162,6 @@ class BatchPublisher:
         if isinstance(message, HookedMessage):
             partition = self._partitioner.partition(key)
             key = PASSED_PREFIX.encode() + key
-        if slot is not None:
-            self._delaying.quota.reserve(key, delayed_bytes(message))
         transaction.produce(topic, message.payload, key, headers, partition, delivered)
 
     def _log_exchanges(

@@ -38,11 +38,11 @@ class DelayedPublisher:
         self.quota = quota
 
     def slot(self, delayed_topic: str, since_ms: int | None = None) -> DelayedSlot:
-        """A new slot for a topic that starts with `$delayed/`; raises `TopicError`."""
-        return self.slot_after(*delayed_record.parse_delayed(delayed_topic), since_ms)
+        """A new slot for a topic that starts with `$delayed/`; raises `TopicError`.
 
-    def slot_after(self, seconds: int, topic: str, since_ms: int | None = None) -> DelayedSlot:
-        """A new slot. One scheduler serves each ordering key, so messages that are due together keep their order."""
+        One scheduler serves each ordering key, so messages that are due together keep their order.
+        """
+        seconds, topic = delayed_record.parse_delayed(delayed_topic)
         return DelayedSlot(
             delayed_record.encode_key(topic, uuid.uuid4().hex),
             self._partitioner.partition(topic.encode()),

@@ -61,9 +61,9 @@ class DelayedQuota:
         """Whether this many more messages fit, with this total size."""
         return fits(self.waiting + count, self._limit) and fits(self._bytes + size, self._max_bytes)
 
-    def admits(self, message: InboundMessage) -> bool:
-        """`has_room` for a message that may arrive before the log is loaded; raises `StillLoadingError`."""
-        if self.allowance.is_loading:
+    def admits(self, message: InboundMessage, *, can_wait: bool = True) -> bool:
+        """`has_room` for a message. While the log is loading, `can_wait` allows `StillLoadingError`."""
+        if self.allowance.is_loading and can_wait:
             self.allowance.spend(delayed_bytes(message))
             return True
         return self.has_room(1, delayed_bytes(message))

@@ -24,10 +24,10 @@ class HookedRetention:
             return False
         return is_transformable(publish.message.topic) and not isinstance(publish.message, HookedMessage)
 
-    def admit(self, message: InboundMessage) -> bool:
+    def admit(self, message: InboundMessage, *, can_wait: bool = False) -> bool:
         """As `RetainedQuota.admit`. A transformed value counts together with its original."""
         stamp = message.stamp if isinstance(message, HookedMessage) else None
-        return self._quota.admit(message, original_bytes=stamp.size if stamp else 0)
+        return self._quota.admit(message, can_wait=can_wait, original_bytes=stamp.size if stamp else 0)
 
     def records_of(self, hooked: HookedRecord) -> list[RetainedRecord]:
         """The records that store what the transformations have made of a value; none if the quota has no room."""

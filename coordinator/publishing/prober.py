@@ -2,7 +2,6 @@
 
 import asyncio
 import logging
-import sys
 from collections.abc import Callable
 from functools import partial
 
@@ -12,7 +11,6 @@ from coordinator.subscriptions.pending_routes import PendingRoutes
 from sluicemq.contracts import probe_record
 from sluicemq.contracts.probe_record import ProbeAnswer
 from sluicemq.kafka_config.errors import KafkaIOError, OffsetsRewoundError
-from sluicemq.kafka_config.timeouts import RoundTrip
 from sluicemq.kafka_io import KafkaError, Message
 from sluicemq.kafka_io.appender import Appender
 from sluicemq.kafka_io.records import position_of
@@ -22,9 +20,6 @@ log = logging.getLogger(__name__)
 
 _IDLE = 10  # intervals between probes while there is no route to prune
 _UNRESPONSIVE = 10  # this many outstanding probes mean that the router is down
-_SILENT_SECONDS = 2.0  # then no message waits for the router to load its routes
-_SPARED_SECONDS = 10.0  # after a silence; enough for a query to start again
-_PROBE_ROUND_TRIPS = 8  # two appends and two fetches, each of which may wait behind another
 _WARN_SECONDS = 60.0  # between warnings while it stays down
 
 
@@ -41,9 +36,7 @@ class Prober:
         view: RouterView,
         interval: float,
         on_first_answer: Callable[[], None],
-        kafka: RoundTrip,
     ) -> None:
-        self._kafka = kafka
         self._topic = topic
         self._partitions = source_partitions
         self._node = node
@@ -58,7 +51,6 @@ class Prober:
         self._sequence = 0
         self._last_offsets: dict[int, int] = {}
         self._skipped = 0
-        self._spared_until = 0.0
         self._log_throttle = LogThrottle(_WARN_SECONDS)
         self._latency_listeners: list[Callable[[float], None]] = []
 
@@ -68,7 +60,6 @@ class Prober:
 
     def start(self) -> None:
         """Start probing."""
-        self._routes.on_too_large = self._prune_if_silent
         self._tick()
 
     def stop(self) -> None:
@@ -78,10 +69,7 @@ class Prober:
 
     def answered(self, answer: ProbeAnswer) -> None:
         """Take a probe's answer from this node's downlink."""
-        now = self._loop.time()
-        if self._is_router_silent(now):
-            self._spared_until = now + _SPARED_SECONDS
-        if not self._view.answered(answer, now):
+        if not self._view.answered(answer, self._loop.time()):
             return
         if self._view.latency is not None:
             for listener in self._latency_listeners:
@@ -100,22 +88,6 @@ class Prober:
         """The age of the oldest unanswered probe in seconds, or None. Any thread may read it."""
         since = self._view.waiting_since
         return None if since is None else self._loop.time() - since
-
-    def _prune_if_silent(self) -> None:
-        """Release the messages whose routes do not fit, without the router's answer.
-
-        A fence makes the router load all routes before it routes these messages. It stops a running query, which
-        delays every client. But a silent router delivers nothing anyway, and each new query passes the fence.
-
-        A router that has only just returned is spared. The last fence may make it start once more, and a new fence
-        during that silence would stop it again, and so on for as long as subscriptions arrive.
-        """
-        now = self._loop.time()
-        if self._is_router_silent(now) and now >= self._spared_until:
-            self.pruner.request([sys.maxsize for _ in self._view.tables])
-
-    def _is_router_silent(self, now: float) -> bool:
-        return self._view.silence(now) >= self._kafka.limit(_SILENT_SECONDS, _PROBE_ROUND_TRIPS)
 
     def _tick(self) -> None:
         self._timer = self._loop.call_later(self._interval, self._tick)

@@ -14,18 +14,15 @@ from functools import partial
 
 from coordinator.allowance import StillLoadingError
 from coordinator.context import CoordinatorContext
-from coordinator.publishing.delayed_publisher import DelayedPublisher
-from coordinator.publishing.delayed_quota import delayed_bytes
+from coordinator.publishing.decision import PublishDecision
+from coordinator.publishing.delayed_publisher import DelayedSlot
 from coordinator.publishing.fenced_writer import FencedWriter
-from coordinator.publishing.postponed import PostponedPublishes
-from coordinator.publishing.records import Prepared, PublishRecords, without_routes
-from coordinator.retained.quota import RetainedQuota
+from coordinator.publishing.quota_waits import QuotaWaits
+from coordinator.publishing.records import Prepared, PublishRecords
 from coordinator.subscriptions.pending_routes import PendingRoutes, RoutesTooLargeError
-from coordinator.subscriptions.route_headers import Header
+from coordinator.subscriptions.route_headers import Header, MakeRoom
 from sluicemq.contracts.link.port import FENCED, InboundMessage, Result
-from sluicemq.contracts.link.publishing import DELAYED_QUOTA_EXCEEDED, RETAINED_QUOTA_EXCEEDED
-from sluicemq.contracts.record_sizes import MIN_ROUTES_ROOM, record_bytes, room_for_routes
-from sluicemq.formats.topics import DELAYED_PREFIX
+from sluicemq.contracts.record_sizes import record_bytes, room_for_routes
 from sluicemq.kafka_io import KafkaError, KafkaException, Message
 from sluicemq.kafka_io.barrier import LogBarrier
 from sluicemq.kafka_io.batching import EXCHANGE_PAUSES
@@ -34,10 +31,6 @@ Release = Callable[[list[InboundMessage]], None]
 
 _AT_ONCE = 1_000  # messages per loop iteration; the wills of a whole node can pass the barrier together
 _new_tuple = tuple.__new__  # a named tuple's own constructor takes twice as long
-
-
-class _NoRoomError(Exception):
-    """The quota of retained messages rejects the message."""
 
 
 class Publisher:
@@ -49,24 +42,24 @@ class Publisher:
         make_barrier: Callable[[Release], LogBarrier[InboundMessage]],
         routes: PendingRoutes,
         subscriptions_read: Callable[[], Header],
-        retained_quota: RetainedQuota,
-        delaying: DelayedPublisher,
+        make_room: MakeRoom,
+        decision: PublishDecision,
         fenced: FencedWriter,
     ) -> None:
         """`subscriptions_read` returns that header for a retained message that is published now."""
         self._appender = context.publish_appender
         self._records = PublishRecords(context.topics, context.partitioner)
         self._routes = routes
-        self._delaying = delaying
+        self._make_room = make_room
+        self._decision = decision
         self._subscriptions_read = subscriptions_read
         self._barrier = make_barrier(self._release)
         self._fenced = fenced
-        self._retained_quota = retained_quota
         # By connection id: how many messages each producer has, and which ones wait for the appends.
         self._appending: dict[str, int] = {}
         self._committing: dict[str, int] = {}
         self._held: dict[str, list[Prepared]] = {}
-        self._postponed = PostponedPublishes(routes, self._barrier.enter)
+        self._quota_waits = QuotaWaits(self._resume)
         self._ready: deque[InboundMessage] = deque()
         self._is_waiting = False
 
@@ -83,86 +76,70 @@ class Publisher:
         if not self._is_waiting:
             self._append_ready()
 
+    def _resume(self, messages: list[InboundMessage]) -> None:
+        """They have passed the barrier already, and precede their connections' other messages."""
+        self._ready.extendleft(reversed(messages))
+        self._release([])
+
     def _append_ready(self) -> None:
         ready = self._ready
-        postponed = self._postponed
+        awaiting_quota = self._quota_waits.connections
         appending = self._appending
         committing = self._committing
         superseded = self._fenced.superseded
+        adds_headers = self._routes.adds_headers
         self._is_waiting = False
-        append = self._append_with_routes if self._routes.adds_headers else self._append
         for _ in range(_AT_ONCE):
             if not ready:
                 return
             message = ready.popleft()
             connection_id = message.connection_id
-            is_delayed = message.topic[0] == "$" and message.topic.startswith(DELAYED_PREFIX)
+            needs_transaction = message.exchange or connection_id in committing
             try:
-                if connection_id in postponed.queues:
-                    ready.extendleft(reversed(postponed.resume_or_add(message)))
+                if connection_id in awaiting_quota:
+                    self._quota_waits.add(message)
                 elif message.is_withdrawn() or connection_id in superseded:
                     message.settle(FENCED)
-                elif is_delayed and not self._delaying.quota.admits(message):
-                    message.settle(DELAYED_QUOTA_EXCEEDED)
-                elif message.exchange or (message.retain and not is_delayed) or connection_id in committing:
-                    self._commit(self._prepare(message, is_delayed=is_delayed))
-                else:
-                    (self._delay if is_delayed else append)(message)
+                elif adds_headers or needs_transaction or message.retain or message.topic[0] == "$":
+                    self._write(message, needs_transaction=bool(needs_transaction))
+                else:  # there is nothing to decide
+                    self._append(message)
                     appending[connection_id] = appending.get(connection_id, 0) + 1
-            except BufferError:
+            except (BufferError, RoutesTooLargeError) as error:
                 ready.appendleft(message)
                 self._is_waiting = True
-                self._appender.when_room(self._append_ready)
+                when_room = self._appender.when_room if isinstance(error, BufferError) else self._make_room
+                when_room(self._append_ready)
                 return
-            except (RoutesTooLargeError, StillLoadingError, _NoRoomError, KafkaException) as error:
-                self._postpone_or_reject(message, error)
+            except StillLoadingError as error:
+                self._quota_waits.begin(message, error.allowance)
+            except KafkaException as error:
+                message.settle(Result(error.args[0].str()))
         self._is_waiting = True
         asyncio.get_running_loop().call_soon(self._append_ready)
 
-    def _postpone_or_reject(self, message: InboundMessage, error: Exception) -> None:
-        if isinstance(error, RoutesTooLargeError):
-            self._postponed.wait_for_router(message, partial(self._is_routable, message))
-        elif isinstance(error, StillLoadingError):
-            self._postponed.wait_for_quota(message, error.allowance)
-        elif isinstance(error, _NoRoomError):
-            message.settle(RETAINED_QUOTA_EXCEEDED)
-        else:
-            message.settle(Result(error.args[0].str()))
-
-    def _reserve_retained(self, message: InboundMessage) -> bool:
-        """Whether the message keeps its RETAIN flag; raises `_NoRoomError` or `StillLoadingError`."""
-        if not self._retained_quota.admit(message, can_wait=True):
-            raise _NoRoomError
-        return message.retain
-
-    def _with_routes(self, message: InboundMessage, room: int = MIN_ROUTES_ROOM) -> Prepared:
-        """Raises `RoutesTooLargeError` if the message has to wait."""
+    def _write(self, message: InboundMessage, *, needs_transaction: bool) -> None:
         try:
-            routes = self._routes.header(message.topic, message.qos, room)
-        except RoutesTooLargeError as error:  # only now is the record worth measuring
+            routes = self._routes.header(message.topic, message.qos)
+        except RoutesTooLargeError:  # only now is the record worth measuring
             size = record_bytes(message.topic.encode(), message.payload, message.headers)
-            if room < room_for_routes(size):
-                return self._with_routes(message, room_for_routes(size))
-            if message.waiting_since is None:
-                raise
-            if not error.may_omit_routes(message.waiting_since, is_retained=message.retain):
-                raise
-            return without_routes(message, message.waiting_since)
+            routes = self._routes.header(message.topic, message.qos, room_for_routes(size))
         read = self._subscriptions_read() if message.retain else None
-        return _new_tuple(Prepared, (message, routes, read, None, self._routes.version(message.qos)))
-
-    def _is_routable(self, message: InboundMessage) -> bool:
-        try:
-            self._with_routes(message)
-        except RoutesTooLargeError:
-            return False
-        return True
+        outcome = self._decision.decide(
+            message, routes, self._routes.version(message.qos), read, can_wait=True
+        )
+        if not isinstance(outcome, Prepared):
+            message.settle(outcome)
+        elif needs_transaction or outcome.subscriptions_read:
+            self._commit(outcome)
+        else:
+            if outcome.slot is None:
+                self._append(message, routes, outcome.version)
+            else:
+                self._delay(message, outcome.slot)
+            self._appending[message.connection_id] = self._appending.get(message.connection_id, 0) + 1
 
     # without a transaction
-
-    def _append_with_routes(self, message: InboundMessage) -> None:
-        prepared = self._with_routes(message)
-        self._append(message, prepared.routes, prepared.version)
 
     def _append(
         self, message: InboundMessage, routes: Header | None = None, version: Sequence[Header] = ()
@@ -177,17 +154,16 @@ class Publisher:
         result = Result() if offset is None else _new_tuple(Result, (None, record.partition(), offset))
         self._settle(message, result, error)
 
-    def _delay(self, message: InboundMessage) -> None:
-        quota = self._delaying.quota
-        topic, key, headers, partition = self._records.of(message, None, self._delaying.slot(message.topic))
+    def _delay(self, message: InboundMessage, slot: DelayedSlot) -> None:
+        topic, key, headers, partition = self._records.of(message, None, slot)
 
         def appended(error: KafkaError | None, _record: Message) -> None:
             if error is not None:
-                quota.cancel(key)
+                self._decision.delayed_quota.cancel(key)
             self._settle(message, Result(), error)
 
-        self._appender.append(topic, message.payload, key, headers, appended, partition)
-        quota.reserve(key, delayed_bytes(message))
+        # It has its room in the quota, so a full queue must not have it decided again.
+        self._appender.enqueue(topic, message.payload, key, headers, appended, partition)
 
     def _settle(self, message: InboundMessage, result: Result, error: KafkaError | None) -> None:
         connection_id = message.connection_id
@@ -198,16 +174,6 @@ class Publisher:
         message.settle(result if error is None else Result(error.str()))
 
     # in a transaction
-
-    def _prepare(self, message: InboundMessage, *, is_delayed: bool) -> Prepared:
-        if is_delayed:
-            slot = self._delaying.slot(message.topic)
-            self._delaying.quota.reserve(slot.key, delayed_bytes(message))
-            return Prepared(message, slot=slot)
-        prepared = self._with_routes(message)
-        if message.retain and not self._reserve_retained(message):  # [MQTT-3.3.1-5], [MQTT-3.3.1-8]
-            return prepared._replace(subscriptions_read=None)
-        return prepared
 
     def _commit(self, prepared: Prepared) -> None:
         connection_id = prepared.message.connection_id
@@ -229,5 +195,5 @@ class Publisher:
         if left := self._committing.pop(message.connection_id) - 1:
             self._committing[message.connection_id] = left
         if prepared.slot is not None and result.error is not None:
-            self._delaying.quota.cancel(prepared.slot.key)
+            self._decision.delayed_quota.cancel(prepared.slot.key)
         message.settle(result)

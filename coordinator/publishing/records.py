@@ -4,14 +4,12 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from coordinator.publishing.delayed_publisher import DelayedSlot
-from coordinator.subscriptions.pending_routes import Positions
 from coordinator.subscriptions.route_headers import Header
 from sluicemq.contracts.hooked_record import HookedRecord
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.link.port import InboundMessage
 from sluicemq.contracts.ordering import TopicPartitioner
-from sluicemq.contracts.publish_record import encode_headers, routes_version_header
-from sluicemq.contracts.retained_record import subscriptions_header
+from sluicemq.contracts.publish_record import encode_headers
 from sluicemq.formats.headers import ROUTES, WILL, Headers
 
 
@@ -41,14 +39,6 @@ class Prepared(NamedTuple):
     """Set if it goes to `tbmq.msg.delayed`."""
     version: Sequence[Header] = ()
     """`PendingRoutes.version` for `routes`."""
-
-
-def without_routes(message: InboundMessage, waiting_since: Positions) -> Prepared:
-    """A message that has waited until the router's table had the subscriptions before these positions."""
-    read = subscriptions_header(waiting_since) if message.retain else None
-    return Prepared(
-        message, None, read, version=[routes_version_header(waiting_since)] if message.qos else ()
-    )
 
 
 class PublishRecords:

@@ -13,6 +13,7 @@ from sluicemq.kafka_io.appender import Appender
 log = logging.getLogger(__name__)
 
 _PRUNED_AT_ONCE = 2_000  # routes of a partition per loop iteration: about 10 ms
+_RETRY_SECONDS = 1.0  # after Kafka has rejected a fence
 
 
 class RoutePruner:
@@ -28,6 +29,19 @@ class RoutePruner:
         self._appender = appender
         self._routes = routes
         self._is_busy = False
+        self._awaiting_room: list[Callable[[], None]] = []
+
+    def make_room(self, retry: Callable[[], None]) -> None:
+        """Prune routes without the router's proof, for a message that they do not fit. Calls back after one append.
+
+        A query whose table lacks them stops at the fence, which delays every client until the next has started. So
+        only the older half goes: a successor that is starting probably has it, and so does the table after another
+        coordinator's fence. If that is not enough, the caller asks again.
+        """
+        if not self._is_busy:
+            log.warning("A message matches too many new subscriptions; the router has to load them first")
+        self._awaiting_room.append(retry)
+        self.request(self._routes.older_half())
 
     def request(self, versions: Sequence[int]) -> None:
         """Try to prune the routes before these offsets of the subscription log. The caller retries."""
@@ -42,6 +56,7 @@ class RoutePruner:
             else:
                 self._is_busy = False
                 log.warning("Kafka rejected a fence; routes stay pending until a retry succeeds: %s", error)
+                asyncio.get_running_loop().call_later(_RETRY_SECONDS, self._resume)
 
         self.fence(required, fenced)
 
@@ -65,3 +80,10 @@ class RoutePruner:
             asyncio.get_running_loop().call_soon(self._prune, versions)
         else:
             self._is_busy = False
+            self._resume()
+
+    def _resume(self) -> None:
+        waiting = self._awaiting_room
+        self._awaiting_room = []
+        for retry in waiting:
+            retry()

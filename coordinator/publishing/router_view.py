@@ -21,7 +21,6 @@ class RouterView:
         self._sources = range(source_partitions)
         self.tables = range(table_partitions)
         """The partitions of `tbmq.client.subscriptions`."""
-        self._heard_at = 0.0
         self._sent: dict[int, float] = {}  # probe -> when it was sent
         # (generation, source, table partition) -> version
         self._versions: dict[tuple[int, int, int], int] = {}
@@ -67,10 +66,6 @@ class RouterView:
         """`version` of each table partition; empty while none has answered."""
         return tuple(map(self.version, self.tables)) if self._generations else ()
 
-    def silence(self, now: float) -> float:
-        """For how many seconds the router has owed an answer and given none. One that is only behind does answer."""
-        return 0.0 if self.waiting_since is None else now - max(self.waiting_since, self._heard_at)
-
     def written(self, partition: int, offset: int) -> None:
         """A probe is durable."""
         self._written[partition] = max(offset, self._written.get(partition, 0))
@@ -87,7 +82,6 @@ class RouterView:
 
     def answered(self, answer: ProbeAnswer, at: float) -> bool:
         """Record an answer; True when a generation has answered its probe in full: `version` may have risen."""
-        self._heard_at = at
         key = (answer.generation, answer.source_partition, answer.table_partition)
         self._versions[key] = max(answer.table_version, self._versions.get(key, 0))
         source = answer.source_partition

@@ -7,16 +7,19 @@ from itertools import islice
 
 from coordinator.context import CoordinatorContext
 from coordinator.publishing.batch_publisher import BatchPublisher
+from coordinator.publishing.decision import PublishDecision
 from coordinator.publishing.delayed_publisher import DelayedPublisher
 from coordinator.publishing.delayed_quota import DelayedQuota
 from coordinator.publishing.edge_probes import EdgeProbes
 from coordinator.publishing.fenced_writer import FencedWriter
+from coordinator.publishing.hooked_retention import HookedRetention
 from coordinator.publishing.node_transactions import NodeTransactions
 from coordinator.publishing.prober import Prober
 from coordinator.publishing.publisher import Publisher
 from coordinator.publishing.router_view import RouterView
 from coordinator.retained.service import RetainedService
 from coordinator.services import Answer, Peer
+from coordinator.subscriptions.route_headers import RouteHeaders
 from coordinator.subscriptions.service import SubscriptionService
 from sluicemq.contracts import probe_record
 from sluicemq.contracts.link.publishing import GetPublishEnds, ProbeAnswered, PublishEnds
@@ -49,10 +52,22 @@ class PublishingService:
         self.quota = DelayedQuota(context.config.delayed_max, max_bytes=context.config.delayed_max_bytes)
         self.quota.allowance.is_loading = self.quota.is_limited
         self._retained_quota = retained.quota
-        self._delaying = DelayedPublisher(
+        delaying = DelayedPublisher(
             TopicPartitioner(context.partitioner.rules, partitions[topics.delayed]), self.quota
         )
+        self._decision = PublishDecision(delaying, HookedRetention(context, retained.quota))
         self._ends = EndOffsets(kafka)
+        self.router_view = RouterView(partitions[topics.publishes], partitions[topics.subscriptions])
+        self.probing = Prober(
+            topics.publishes,
+            partitions[topics.publishes],
+            context.node,
+            context.publish_appender,
+            subscriptions.pending,
+            self.router_view,
+            context.config.probe_interval,
+            self._routed,
+        )
         self.fenced = FencedWriter(
             lambda is_stopping: NodeTransactions(context, self.batch_publisher(is_stopping), is_stopping)
         )
@@ -69,35 +84,27 @@ class PublishingService:
             ),
             subscriptions.pending,
             subscriptions.read_header,
-            retained.quota,
-            self._delaying,
+            self.probing.pruner.make_room,
+            self._decision,
             self.fenced,
         )
         self.publish = self._publisher.publish
         """`Link.publish` for the edge in this process."""
         self._edge_probes = EdgeProbes(context)
-        self.router_view = RouterView(partitions[topics.publishes], partitions[topics.subscriptions])
-        self.probing = Prober(
-            topics.publishes,
-            partitions[topics.publishes],
-            context.node,
-            context.publish_appender,
-            subscriptions.pending,
-            self.router_view,
-            context.config.probe_interval,
-            self._routed,
-            context.round_trip,
-        )
         context.services.on_request(ProbeAnswered, self._probe_answered)
         context.services.on_query(GetPublishEnds, self._get_ends)
 
     def batch_publisher(self, is_stopping: Callable[[], bool]) -> BatchPublisher:
         """A publisher for a thread. Call this in the event loop."""
-        return BatchPublisher(
-            self._context,
-            self._subscriptions.route_headers(is_stopping),
-            self._delaying,
-            self._retained_quota,
+        routes = self.route_headers(is_stopping)
+        return BatchPublisher(self._context, routes, self._decision, self._retained_quota)
+
+    def route_headers(self, is_stopping: Callable[[], bool]) -> RouteHeaders:
+        """The same for a thread that writes its messages itself."""
+        subscriptions = self._subscriptions
+        view = subscriptions.view(is_stopping)
+        return RouteHeaders(
+            view, subscriptions.pending, subscriptions.read_header, self.probing.pruner.make_room
         )
 
     async def fence_baseline(self) -> None:

@@ -84,11 +84,9 @@ class PublishWill:
 
 @dataclass(frozen=True, slots=True)
 class PublishPresence:
-    """A presence message for `tbmq.msg.all`, unless it has to wait (presence.py)."""
+    """A presence message for `tbmq.msg.all`."""
 
     change: PresenceChange
-    is_stored: bool = False
-    """Whether it was postponed before."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -65,7 +65,6 @@ from sluicemq.contracts.presence_record import (
     RESUMED,
     TYPE_CHANGED,
     UNKNOWN,
-    PresenceChange,
 )
 from sluicemq.contracts.session_census import Census
 from sluicemq.contracts.session_event import (
@@ -102,7 +101,6 @@ from sluicemq.contracts.session_record import (
     KeyPart,
     Part,
     PendingReturn,
-    PresencePart,
     ReturnPart,
     SessionPart,
     SessionRecord,
@@ -162,7 +160,7 @@ class Ownership:
         self._progress: dict[str, Progress] = {}
         """The positions of persistent applications."""
         self._wills = StoredWills()
-        self.presence = Presence(is_enabled=has_presence)
+        self._presence = Presence(is_enabled=has_presence)
         self.removals = Removals(removal_delay_ms)
         """Applications whose Kafka topic is to be removed."""
         self._leftovers = Leftovers(removal_delay_ms)
@@ -217,10 +215,6 @@ class Ownership:
         elif isinstance(part, WillPart):
             self._wills.restore(
                 client_id, part.connection, record if isinstance(record, StoredWill) else None
-            )
-        elif isinstance(part, PresencePart):
-            self.presence.restore(
-                client_id, part.sequence, record if isinstance(record, PresenceChange) else None
             )
         elif part is None:
             self._restore_session(client_id, record if isinstance(record, SessionRecord) else None)
@@ -464,9 +458,7 @@ class Ownership:
     def next_deadline_ms(self) -> int | None:
         """When `expire` may have something to do; None for never."""
         deadlines = [self._expiries[0][0]] if self._expiries else []
-        others = (
-            timers.next_deadline_ms for timers in (self.removals, self._leftovers, self._wills, self.presence)
-        )
+        others = (timers.next_deadline_ms for timers in (self.removals, self._leftovers, self._wills))
         return min([*deadlines, *(at for at in others if at is not None)], default=None)
 
     def expire(self, now_ms: int, most: int = 1_000) -> list[Effect]:
@@ -474,7 +466,6 @@ class Ownership:
         effects: list[Effect] = [
             *self.removals.due(now_ms, self.returns),
             *self._wills.due(now_ms, most, MOST_WILL_BYTES),
-            *self.presence.due(now_ms, most, MOST_WILL_BYTES),
         ]
         leftovers = (
             (client_id, self._sessions.get(client_id)) for client_id in self._leftovers.due(now_ms, most)
@@ -560,7 +551,7 @@ class Ownership:
     def _disconnected(self, client_id: str, reason: str, now_ms: int) -> Iterable[Effect]:
         """The presence of a connection's end."""
         session = self._sessions[client_id]
-        return self.presence.changed(client_id, session, presence_record.OFFLINE, reason, now_ms)
+        return self._presence.changed(client_id, session, presence_record.OFFLINE, reason, now_ms)
 
     def _release_lost(self, client_id: str, now_ms: int) -> Iterator[Effect]:
         session = self._sessions[client_id]
@@ -640,7 +631,7 @@ class Ownership:
         )
         yield self._store(client_id, granted)
         reason = NEW_SESSION if session is None else RESUMED
-        yield from self.presence.changed(client_id, granted, presence_record.ONLINE, reason, now_ms)
+        yield from self._presence.changed(client_id, granted, presence_record.ONLINE, reason, now_ms)
         if granted.is_persistent and granted.client_type == APPLICATION:
             yield from self.removals.cancel(client_id)
         if not self.returns.waits_for_clearing(client_id):
@@ -699,7 +690,7 @@ class Ownership:
         session = self._sessions[client_id]
         yield from self._wills.publish(client_id, session.connection)  # [MQTT-3.1.2-8]
         if session.is_persistent:
-            yield from self.presence.changed(client_id, session, presence_record.ENDED, reason, now_ms)
+            yield from self._presence.changed(client_id, session, presence_record.ENDED, reason, now_ms)
         yield from self.returns.ended(client_id, sent)
         for filter in self._subscriptions.pop(client_id):
             yield Unsubscribe(client_id, filter)

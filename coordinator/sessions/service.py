@@ -56,7 +56,7 @@ class SessionsService:
         returns = ReturnScheduler(reader, subscriptions.groups)
         publisher = publishing.batch_publisher(self._stopping.is_set)
         wills = WillPublications(publisher)
-        presence = PresencePublications(context, subscriptions.route_headers(self._stopping.is_set))
+        presence = PresencePublications(context, publishing.route_headers(self._stopping.is_set))
         transactions = Transactions(context, wills, presence)
         fences = Fences(kafka, topics, self._leases)
         self.owner = Owner(context, self.liveness, transactions, fences, subscriptions.tombstones, returns)

@@ -87,7 +87,7 @@ class Transactions:
             for client_id in self._removal.remove(some, decided_at):
                 some.append(owned.ownership.removals.queue(client_id, epoch_ms()))
         effects = [effect for _, some in decided for effect in some if type(effect) is not PublishPresence]
-        has_presence = len(effects) < sum(len(some) for _, some in decided)
+        changes = [effect.change for _, some in decided for effect in some if type(effect) is PublishPresence]
         self._plain.write(effects)
         responses = [response for effect in effects for response in self._responses(effect)]
         unavailable = self._destinations.unavailable(topic for topic, _, _ in responses)
@@ -96,7 +96,7 @@ class Transactions:
         wills = [effect for effect in effects if isinstance(effect, PublishWill)]
         prepared = self._wills.prepare(wills) if wills else None
         began_at = time.monotonic()
-        presence = self._presence.prepare(decided) if has_presence else None
+        presence = self._presence.prepare(changes) if changes else None
         delay = time.monotonic() - began_at
 
         def write(transaction: Transaction) -> None:

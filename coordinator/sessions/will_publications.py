@@ -24,14 +24,14 @@ class WillPublications:
         self._publisher = publisher
 
     def prepare(self, wills: Sequence[PublishWill]) -> list[Prepared]:
-        """Find their routes. A will whose routes do not fit yet becomes a delayed message."""
+        """Find their routes."""
         messages = [_message(will) for will in wills]
         prepared = []
         for message, outcome in zip(messages, self._publisher.prepare(messages), strict=True):
             if isinstance(outcome, Result):
                 log.warning("Dropping the will of client %r: %s", message.client_id[:200], outcome.error)
             else:
-                prepared.append(outcome or self._publisher.postpone(message))
+                prepared.append(outcome)
         return prepared
 
     def write(self, transaction: Transaction, prepared: Sequence[Prepared]) -> None:

@@ -16,7 +16,7 @@ there may need it; at worst, the node drops a record.
 
 import math
 from collections import Counter, deque
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 from sluicemq.contracts.kafka_topics import application_suffix
 from sluicemq.contracts.publish_record import RouteHit, join_route_rows, route_rows, routes_version_header
@@ -32,36 +32,15 @@ _CACHED_TOPICS = 10_000  # headers that are reused until a route is added or rem
 SMALL_HEADER_BYTES = 4_096  # only these are cached, topic included, or the cache could take gigabytes
 _ROW_BYTES = len(route_rows("", "", [""]))
 _LISTED_BYTES = 16  # a short client id, and NUL as JSON spells it
-_MOST_OVERTAKING = 10_000  # half of what `RecentSubscriptions` remembers
 
 Target = tuple[str, str]
 """(kind, node id or client id), as in sluicemq.contracts.route_table."""
-Positions = Mapping[int, int]
-"""An offset for each partition of the subscription log."""
 _SYSTEM_ROOTS = (SYSTEM_PREFIX, TENANT_TOPIC_PREFIX)
 """Presence is published under both."""
 
 
 class RoutesTooLargeError(Exception):
-    """The matching routes take more than the message's record has room for, so it must wait until some are pruned."""
-
-    def __init__(self, positions: Positions, oldest: Positions) -> None:
-        """The log had been read up to `positions`, and its pending routes began at `oldest`."""
-        super().__init__("the pending routes do not fit into the record")
-        self.positions = positions
-        self._oldest = oldest
-
-    def may_omit_routes(self, waiting_since: Positions, *, is_retained: bool) -> bool:
-        """Whether a message that began to wait at these positions may be written without any routes.
-
-        It is owed only to the subscriptions before them. If it also waited for later ones, a steady stream of new
-        subscribers would hold it for ever. But those must still learn of a retained value, which works only while
-        their coordinators remember them.
-        """
-        if any(offset < waiting_since.get(partition, 0) for partition, offset in self._oldest.items()):
-            return False
-        overtaking = sum(self.positions.values()) - sum(waiting_since.values())
-        return not is_retained or overtaking <= _MOST_OVERTAKING
+    """The matching routes do not fit into the message's record. `RoutePruner.make_room` ends that."""
 
 
 class PendingRoutes:
@@ -78,8 +57,6 @@ class PendingRoutes:
         self._headers: dict[tuple[str, bool], tuple[str, bytes] | None] = {}
         self.bypassing = 0
         """How many subscriptions in the cluster bypass their session's log."""
-        self.on_too_large: Callable[[], None] | None = None
-        """Called whenever a message has to wait, or go on waiting, for its routes to be pruned."""
         self._positions: dict[int, int] = {}
         self._version: Headers = []
         self._count = 0
@@ -89,11 +66,6 @@ class PendingRoutes:
 
     def __len__(self) -> int:
         return self._count
-
-    @property
-    def positions(self) -> Positions:
-        """How far the subscription log has been applied."""
-        return dict(self._positions)
 
     @property
     def adds_headers(self) -> bool:
@@ -162,6 +134,11 @@ class PendingRoutes:
         rows = self._by_age.get(partition)
         return min(version, rows[-1][0] + 1) if rows and rows[0][0] < version else 0
 
+    def older_half(self) -> list[int]:
+        """For each partition, the version that prunes half of its routes, rounded up."""
+        by_age = (self._by_age.get(partition) for partition in range(max(self._by_age, default=-1) + 1))
+        return [rows[(len(rows) - 1) // 2][0] + 1 if rows else 0 for rows in by_age]
+
     def prune(self, partition: int, version: int, most: float = math.inf) -> None:
         """Forget what the router's table holds: up to `most` of the partition's routes before this offset."""
         rows = self._by_age.get(partition, ())
@@ -186,10 +163,7 @@ class PendingRoutes:
             return self._headers[asked]
         parts = self._encode(topic, qos, room)
         if parts is None:
-            if self.on_too_large is not None:
-                self.on_too_large()
-            oldest = {partition: rows[0][0] for partition, rows in self._by_age.items() if rows}
-            raise RoutesTooLargeError(self.positions, oldest)
+            raise RoutesTooLargeError
         header = join_route_rows(parts) if parts else None
         if len(topic) + (len(header[1]) if header else 0) <= SMALL_HEADER_BYTES:
             if len(self._headers) >= _CACHED_TOPICS:

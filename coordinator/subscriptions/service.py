@@ -12,7 +12,6 @@ from coordinator.context import CoordinatorContext
 from coordinator.subscriptions.baseline import Baseline, read_baseline
 from coordinator.subscriptions.locations import Location
 from coordinator.subscriptions.requests import SubscriptionRequests
-from coordinator.subscriptions.route_headers import RouteHeaders
 from coordinator.subscriptions.state import SubscriptionState, compact_subscriptions
 from coordinator.subscriptions.tombstones import RecentTombstones
 from coordinator.subscriptions.view import SubscriptionView
@@ -71,10 +70,6 @@ class SubscriptionService:
         return SubscriptionView(
             self._kafka, self._topic, self.partitions, self.tail, self.groups, is_stopping
         )
-
-    def route_headers(self, is_stopping: Callable[[], bool]) -> RouteHeaders:
-        """The same for a thread that publishes."""
-        return RouteHeaders(self.view(is_stopping), self.pending, self.read_header)
 
     def read_header(self) -> tuple[str, bytes]:
         """The `subscriptions-read` header for a retained message that is published now."""

@@ -31,7 +31,8 @@ REFRESH_SECONDS = 2.0
 """How often the target topics are checked while a query runs."""
 _MANY_TOPICS = 2_000  # a check lists all topics, so a larger cluster is checked less often
 STALE_RECORDS = 10_000
-"""New subscription records that justify a new table early. Publishes can start to wait at 17,000 matching routes."""
+"""New subscription records that justify a new table early. From 17,000 matching routes on, a publish may not have
+room for them. Its coordinator then stops the query with a fence, which delays every client."""
 BACKLOG_RECORDS = 1_000_000
 """A query that starts further behind needs a while to reach the markers at the log's end."""
 REMOVED_MS = 7 * 86_400_000
@@ -208,10 +209,14 @@ class Planner:
         has_returned = bool(plan.missing & self.targets.existing)
         return has_returned or self._to_pause(plan.generation) != set(plan.generation.paused)
 
-    def is_table_stale(self) -> bool:
-        """Whether many subscriptions have changed since the last plan; False if Kafka does not answer."""
+    def is_table_stale(self, *, is_resting: bool) -> bool:
+        """Whether many subscriptions have changed since the last plan; False if Kafka does not answer.
+
+        Just after a rollover it takes twice as many: the next one still costs less than a fence.
+        """
+        needed = 2 * STALE_RECORDS if is_resting else STALE_RECORDS
         try:
-            return sum(self._subscriptions.ends().values()) - self._surveyed_records >= STALE_RECORDS
+            return sum(self._subscriptions.ends().values()) - self._surveyed_records >= needed
         except RouteTableError:
             return False
 

@@ -68,7 +68,7 @@ RETRY_SECONDS = 10.0
 SHAPES_SECONDS = 5.0
 """How often a query without rollovers is checked for new shapes."""
 REST_FACTOR = 5
-"""After a rollover, an early one waits this many times its duration, so that subscription churn costs bounded CPU."""
+"""After a rollover, the router rests this many times its duration, so that subscription churn costs little CPU."""
 PROOF_RECORDS, PROOF_SECONDS, PROOF_REST_FACTOR = 2_000, 5.0, 20
 """With a standby, the position is also proven between rollovers, to shorten its replay. That writes to every target, so
 it waits for this many new records, this long, and this many times the duration of the last proof."""
@@ -117,6 +117,7 @@ class Supervisor:
     _announced: bool = False
     _failures: int = 0
     _stale_check_at: float = 0.0
+    _rested_at: float = 0.0
     _proof_at: float = 0.0
 
     def __post_init__(self) -> None:
@@ -370,7 +371,7 @@ class Supervisor:
         if self.rollover_seconds is None or time.monotonic() < self._stale_check_at:
             return False
         self._stale_check_at = time.monotonic() + REFRESH_SECONDS
-        return self._planner.is_table_stale()
+        return self._planner.is_table_stale(is_resting=time.monotonic() < self._rested_at)
 
     def _roll_over(
         self, query: StreamingQuery, is_urgent: bool, seconds_to_pass: float
@@ -392,9 +393,8 @@ class Supervisor:
             self.stats.is_out_of_memory |= failure.is_out_of_memory
             self._planner.avoid(failure)
         seconds = time.monotonic() - began_at
-        self._stale_check_at = time.monotonic() + (
-            RETRY_SECONDS if successor is None else REST_FACTOR * seconds
-        )
+        self._stale_check_at = time.monotonic() + (RETRY_SECONDS if successor is None else 0.0)
+        self._rested_at = time.monotonic() + REST_FACTOR * seconds
         self.metrics.rolled_over(None if successor is None else seconds)
         self.stats.rollover_ended(None if successor is None else self.plan.generation.offsets)
         return successor

@@ -5,8 +5,8 @@ All records of a client are in the partition of its client id, and only that par
 * client id: the session. Its headers have its connection's will, unless that is large.
 * client id + U+0000 + filter: a subscription.
 * client id + U+0000 + U+0000, followed by `q2:<packet id>` for an inbound QoS 2 exchange, `will:<connection>` for a
-  will (stored in the headers, see will_record.py), `app` for an APPLICATION's progress, `return:<name>` for
-  messages that have to return to share groups, or `presence:<sequence>` for a postponed presence message.
+  will (stored in the headers, see will_record.py), `app` for an APPLICATION's progress, or `return:<name>` for
+  messages that have to return to share groups.
 
 A tombstone deletes the entry.
 """
@@ -22,7 +22,6 @@ import msgspec
 from sluicemq.contracts import json_text, will_record
 from sluicemq.contracts.application_progress import Progress
 from sluicemq.contracts.login import Login, RefusedLogin
-from sluicemq.contracts.presence_record import PresenceChange
 from sluicemq.contracts.session_event import (
     NEVER,
     ConnectRequested,
@@ -42,7 +41,6 @@ _EXCHANGE = SEPARATOR + "q2:"
 _PROGRESS = SEPARATOR + "app"
 _WILL = SEPARATOR + "will:"
 _RETURN = SEPARATOR + "return:"
-_PRESENCE = SEPARATOR + "presence:"
 _NO_WILL = Will("", b"")
 _COMMON_FIELDS = ("state", "node", "boot", "client_type")  # many sessions share each value
 _INVALID = (ContractError, ValueError, KeyError, TypeError, AttributeError, RecursionError)
@@ -114,23 +112,15 @@ class PendingReturn:
     A DEVICE's whole queue is cleared afterwards. With an `end`, it returns only what has been cleared already."""
 
 
-@dataclass(frozen=True, slots=True)
-class PresencePart:
-    """One of a client's postponed presence messages. It can outlive the session."""
-
-    sequence: int
-
-
-KeyPart = str | int | Part | WillPart | ReturnPart | PresencePart | None
+KeyPart = str | int | Part | WillPart | ReturnPart | None
 """What a key names: a filter, a packet id, another part of a session, or None: the session itself."""
-SessionPart = Subscription | InboundExchange | Progress | StoredWill | PendingReturn | PresenceChange
+SessionPart = Subscription | InboundExchange | Progress | StoredWill | PendingReturn
 """The entries that are stored alongside a `SessionRecord`."""
 _RECORD_TYPES: dict[type, type[SessionPart]] = {
     str: Subscription,
     int: InboundExchange,
     Part: Progress,
     ReturnPart: PendingReturn,
-    PresencePart: PresenceChange,
 }
 
 
@@ -240,11 +230,6 @@ def return_key(client_id: str, name: str) -> bytes:
     return f"{client_id}{SEPARATOR}{_RETURN}{name}".encode()
 
 
-def presence_key(client_id: str, sequence: int) -> bytes:
-    """The key of a postponed presence message."""
-    return f"{client_id}{SEPARATOR}{_PRESENCE}{sequence}".encode()
-
-
 def decode_key(key: bytes | None) -> tuple[str, KeyPart]:
     """Split a key into the client id and the entry that it names.
 
@@ -259,8 +244,6 @@ def decode_key(key: bytes | None) -> tuple[str, KeyPart]:
             return client_id, Part.PROGRESS
         if part.startswith(_RETURN):
             return client_id, ReturnPart(part.removeprefix(_RETURN))
-        if part.startswith(_PRESENCE):
-            return client_id, PresencePart(int(part.removeprefix(_PRESENCE)))
         if part.startswith(_WILL) and part != _WILL:
             return client_id, WillPart(part.removeprefix(_WILL))
         return client_id, int(part.removeprefix(_EXCHANGE)) if part.startswith(SEPARATOR) else part or None

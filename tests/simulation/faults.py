@@ -467,7 +467,7 @@ async def skewed_clocks(stage, random):
 
 @background
 async def presence_watchers(stage, random):
-    """With `full_headers`, their routes do not fit, so that owners store presence messages and publish them later."""
+    """With `full_headers`, their routes do not fit, so that an owner has to fence the router."""
     context = stage.context
     nodes = [node for node in context.history.nodes.values() if not node.spools]
 
@@ -483,8 +483,6 @@ async def presence_watchers(stage, random):
     while context.options.presence and not context.draining.is_set():
         await asyncio.sleep(random.uniform(1.0, 6.0))
         await asyncio.gather(*(watch(f"watcher-{node.port}", node) for node in nodes))
-        # Presence waits for as long as new subscribers outrun the router (docs/presence.md), so let it load these.
-        await asyncio.sleep(10.0)
 
 
 @background

@@ -8,7 +8,6 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from tests.chaos.verdict import Guarantee
-from tests.simulation import limits
 from tests.simulation.report import message_in
 
 
@@ -28,11 +27,6 @@ def _is_qos_0_held_up_by_its_node(_scenario, run, violation):
     failures = (failure for failure in run.history.failures if failure.component in message.sent_through)
     is_held_up = any(failure.began_at - 1 < message.sent_at < failure.ended_at for failure in failures)
     return message.qos == 0 and is_held_up
-
-
-def _waits_behind_a_publish_in_its_uplink(scenario, _run, violation):
-    is_at_an_edge = violation.guarantee == Guarantee.BYSTANDERS and "@edge" in violation.text
-    return is_at_an_edge and "full_headers" in limits.traits_of(scenario.tiny)
 
 
 def _counts_what_an_unserved_edge_delivered(scenario, run, violation):
@@ -64,12 +58,6 @@ KNOWN_FAULTS = {
         "A node that regains Kafka writes a closed connection's QoS 0 publishes behind the client's newer ones.",
         (),  # It is rare. Seed 70321 finds it at commit aed6c4c1.
         _is_qos_0_held_up_by_its_node,
-    ),
-    # It can also cost messages, which this entry does not excuse; see docs/development/test-records.md.
-    "uplink-waits-for-router": KnownFault(
-        "A publish whose routes do not fit into a header holds up its edge's whole uplink until the next rollover.",
-        (30324, 30339, 30351),
-        _waits_behind_a_publish_in_its_uplink,
     ),
     "late-acknowledgements-counted": KnownFault(
         "An edge delivers a full queue while no coordinator runs. The next forwarder counts those messages as "

@@ -18,7 +18,7 @@ _RECHECK = 1.0  # seconds between checks of a paused client
 
 
 class Budgets:
-    """Publishes that wait for the router have a second budget of the same size, so they pause no other client."""
+    """One for each node."""
 
     def __init__(self, max_bytes: int, round_trip: RoundTrip, is_held: Callable[[Connection], bool]) -> None:
         """`is_held` tells whether a paused client has to wait for the router too."""
@@ -26,15 +26,15 @@ class Budgets:
         self._round_trip = round_trip
         self._max_total = max_bytes
         self._max_client = max_bytes // _CLIENT_SHARE
-        self._held = self._postponed = 0
+        self._held = 0
         self._paused: set[Connection] = set()
         self._loop = asyncio.get_running_loop()
         self._progress_at = self._loop.time()
 
     @property
     def held_bytes(self) -> int:
-        """Bytes that wait for Kafka or for the router."""
-        return self._held + self._postponed
+        """Bytes that wait for Kafka."""
+        return self._held
 
     def charge(self, message: PendingPublish) -> bool:
         """Account for a new publish; False if it must be dropped instead."""
@@ -50,23 +50,10 @@ class Budgets:
         connection.held_bytes += size
         return True
 
-    def postpone(self, message: PendingPublish) -> bool:
-        """Move a publish to the second budget; False if that is full."""
-        if not message.is_postponed and self._postponed < self._max_total:
-            message.is_postponed = True
-            self._postponed += message.size
-            self._held -= message.size
-            self._progress_at = self._loop.time()
-            self.resume_paused()
-        return message.is_postponed
-
     def refund(self, message: PendingPublish) -> None:
         """Account for a settled publish."""
         self._progress_at = self._loop.time()
-        if message.is_postponed:
-            self._postponed -= message.size
-        else:
-            self._held -= message.size
+        self._held -= message.size
         message.connection.held_bytes -= message.size
         if self._paused:
             self.resume_paused()

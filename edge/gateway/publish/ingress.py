@@ -55,7 +55,7 @@ class Ingress:
 
     @property
     def held_bytes(self) -> int:
-        """Bytes of publishes that wait for Kafka or for the router."""
+        """Bytes of publishes that wait for Kafka."""
         return self._budgets.held_bytes
 
     def submit(self, connection: Connection, packet: Publish) -> None:
@@ -111,10 +111,6 @@ class Ingress:
         self._counters.refusals.add(connection.client_id, PUBLISH, packet.topic, why)
         if (tracer := self._tracing.active) is not None:
             tracer.rejected(connection, packet, why)
-
-    def postpone(self, message: PendingPublish) -> bool:
-        """Whether there is room for a publish to wait for the router."""
-        return self._budgets.postpone(message)
 
     def settle(self, message: PendingPublish, result: Result) -> None:
         """Handle the link's result."""

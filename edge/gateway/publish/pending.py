@@ -19,9 +19,6 @@ class Owner(Protocol):
 
     watchdog: StallWatchdog
 
-    def postpone(self, message: PendingPublish) -> bool:
-        """Whether there is room for a publish to wait for the router."""
-
     def settle(self, message: PendingPublish, result: Result) -> None:
         """Handle the link's result."""
 
@@ -29,7 +26,7 @@ class Owner(Protocol):
 class PendingPublish(InboundMessage):
     """A client's publish, until it is acknowledged."""
 
-    __slots__ = ("_owner", "connection", "is_postponed", "packet_id", "reason", "size")
+    __slots__ = ("_owner", "connection", "packet_id", "reason", "size")
 
     def __init__(self, owner: Owner, connection: Connection, packet: Publish) -> None:
         # The base constructor is inlined, because this runs for every message.
@@ -41,12 +38,10 @@ class PendingPublish(InboundMessage):
         self.client_id = connection.client_id
         self.connection_id = connection.id
         self.exchange = packet.packet_id if packet.qos == 2 and connection.is_persistent else 0
-        self.waiting_since = None
         self._owner = owner
         self.connection = connection
         self.packet_id = packet.packet_id
         """0 for QoS 0."""
-        self.is_postponed = False
         self.reason: ReasonCode | None = None
         """The reason code of its acknowledgement; None until that may be sent."""
         self.size = len(packet.payload) + len(packet.topic) + _OVERHEAD_BYTES
@@ -60,10 +55,6 @@ class PendingPublish(InboundMessage):
             self._owner.watchdog.check()
             return self.connection.is_fenced
         return False
-
-    @override
-    def postpone(self) -> bool:
-        return self._owner.postpone(self)
 
     @override
     def settle(self, result: Result) -> None:

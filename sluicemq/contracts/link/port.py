@@ -8,7 +8,7 @@ Publishes and records are durable and take effect once. Requests only change a c
 those that still matter on `CoordinatorChanged`.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from enum import StrEnum
 from typing import NamedTuple, Protocol
 
@@ -63,7 +63,6 @@ class InboundMessage:
         "qos",
         "retain",
         "topic",
-        "waiting_since",
     )
 
     topic: str
@@ -78,8 +77,6 @@ class InboundMessage:
     """Empty if no client published it."""
     exchange: int
     """The packet id of a persistent session's QoS 2 publish, otherwise 0. The coordinator logs that exchange."""
-    waiting_since: Mapping[int, int] | None
-    """For the coordinator: how far it had read the subscription log when the message began to wait."""
 
     def __init__(
         self,
@@ -100,11 +97,6 @@ class InboundMessage:
         self.client_id = client_id
         self.connection_id = connection_id
         self.exchange = exchange
-        self.waiting_since = None
-
-    def postpone(self) -> bool:
-        """Called when it must wait for the router in this process's memory. False rejects it instead."""
-        return True
 
     def is_withdrawn(self) -> bool:
         """Whether it must not be written any more; it is then settled with `FENCED`."""

@@ -218,3 +218,19 @@ def test_each_will_that_a_gateway_was_delaying_or_publishing_comes_once(old, cap
     effects = owner.ownership.lose(("gw1", "b"), now_ms + 10_000) + owner.ownership.expire(now_ms + 700_000)
     assert wills_in(effects) == ["announced"]
     assert "Skipping" not in caplog.text
+
+
+def test_presence_messages_that_waited_are_published_once_and_in_order(old):
+    changes = {
+        sequence: f'{{"client_id":"c","state":"offline","reason":"normal","time":7,"node":"gw1","user":null,'
+        f'"connection":"c","sequence":{sequence}}}'
+        for sequence in (8, 10, 9)
+    }
+    for sequence, change in changes.items():
+        old.store(f"c\0\0presence:{sequence}", change)
+    old.store("c\0\0presence:8", None)
+    for _ in range(2):
+        old.upgrade()
+    published = [(record.key(), record.value().decode()) for record in old.read(old.topics.publishes)]
+    assert published == [(b"$SYS/clients/c/state", changes[sequence]) for sequence in (9, 10)]
+    assert not any({record.key(): record.value() for record in old.read(old.topics.sessions)}.values())

@@ -30,7 +30,7 @@ class Simulation:
 
     def __init__(self):
         self.log, self.published, self.view = [], [], DelayedMessages()
-        self.now_ms, self.has_room = 0, True
+        self.now_ms = 0
         self.in_time = set()
         """Keys whose request the scheduler could see before it published them."""
         for number, key in enumerate(KEYS):
@@ -60,8 +60,8 @@ class Simulation:
     def at(self, _topic, _partition, offsets):
         return {record.offset(): record for record in self.log if record.offset() in offsets}
 
-    def prepare(self, messages, _key_of):
-        return [message.payload if self.has_room else None for message in messages]
+    def prepare(self, messages):
+        return [message.payload for message in messages]
 
     def write(self, _transaction, ready):
         self.published += ready
@@ -72,8 +72,8 @@ class Simulation:
         for key in keys:
             self.append(encode_cancellation(key), None)
 
-    def wait(self, has_room):
-        self.now_ms, self.has_room = self.now_ms + 1_000, has_room
+    def wait(self, seconds):
+        self.now_ms += seconds * 1_000
 
     def take_over(self, is_compacted):
         if is_compacted:
@@ -102,7 +102,7 @@ class Simulation:
 
 STEPS = st.one_of(
     st.tuples(st.just("cancel"), st.lists(st.sampled_from(KEYS), min_size=1, max_size=6)),
-    st.tuples(st.just("wait"), st.booleans()),
+    st.tuples(st.just("wait"), st.integers(1, 2)),
     st.tuples(st.just("take_over"), st.booleans()),
     st.tuples(st.just("poll"), st.integers(0, 5), st.sampled_from([None, "before the commit", "after it"])),
 )
@@ -112,7 +112,7 @@ STEPS = st.one_of(
 @given(st.lists(STEPS, min_size=8, max_size=25))
 def test_a_message_is_either_cancelled_or_published_once_and_reported_so(steps):
     simulation, reported = Simulation(), set()
-    for name, *arguments in steps + [("wait", True), ("poll", 1_000, None)] * 8:
+    for name, *arguments in steps + [("wait", 1), ("poll", 1_000, None)] * 8:
         getattr(simulation, name)(*arguments)
         reported |= {(key, found) for key in KEYS if isinstance(found := simulation.view.get(key), Outcome)}
 

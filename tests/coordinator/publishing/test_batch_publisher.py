@@ -8,10 +8,11 @@ import pytest
 from confluent_kafka import Message, Producer
 
 from coordinator.publishing.batch_publisher import BatchPublisher
+from coordinator.publishing.decision import PublishDecision
 from coordinator.publishing.delayed_publisher import DelayedPublisher, SpooledMessage
 from coordinator.publishing.delayed_quota import DelayedQuota
+from coordinator.publishing.hooked_retention import HookedRetention
 from coordinator.retained.quota import RetainedQuota
-from coordinator.subscriptions.pending_routes import RoutesTooLargeError
 from sluicemq.contracts import delayed_record, publish_record, retained_record, session_event
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.link.port import InboundMessage
@@ -42,18 +43,15 @@ def publication(topic, value=b"", *, retain=False, exchange=0):
 
 def batch_publisher(cluster, delayed_max=0):
     routes = SimpleNamespace(
-        of=lambda wanted: [
-            RoutesTooLargeError({0: 1}, {0: 0}) if asked[0] == "fleet" else ROUTES for asked in wanted
-        ],
+        of=lambda wanted: [ROUTES for _ in wanted],
         subscriptions_read=READ,
         version=(),
     )
     context = SimpleNamespace(kafka=cluster.kafka, topics=cluster.topics, partitioner=PARTITIONER)
+    retained = RetainedQuota(RetainedView(), 0, 0, Counters())
+    delaying = DelayedPublisher(PARTITIONER, DelayedQuota(delayed_max))
     return BatchPublisher(
-        context,
-        routes,
-        DelayedPublisher(PARTITIONER, DelayedQuota(delayed_max)),
-        RetainedQuota(RetainedView(), 0, 0, Counters()),
+        context, routes, PublishDecision(delaying, HookedRetention(context, retained)), retained
     )
 
 
@@ -118,18 +116,13 @@ def test_the_exchanges_of_a_connection_share_one_event():
     assert session_event.decode_event(value) == session_event.ExchangesChanged("connection", (7, 3))
 
 
-def test_prepare_rejects_and_postpones_without_side_effects(cluster):
+def test_prepare_rejects_with_the_reason(cluster):
     publisher = batch_publisher(cluster, delayed_max=1)
-    messages = [publication(topic) for topic in ("$delayed/x/t", "$delayed/1/t", "$delayed/1/t", "fleet")]
-    invalid, accepted, excess, waiting, oversize = publisher.prepare(
-        [*messages, publication("t", bytes(2 << 20))]
-    )
+    messages = [publication(topic) for topic in ("$delayed/x/t", "$delayed/1/t", "$delayed/1/t")]
+    invalid, accepted, excess, oversize = publisher.prepare([*messages, publication("t", bytes(2 << 20))])
     assert "write $delayed/<seconds" in invalid.error
     assert "NETTY_MAX_PAYLOAD_SIZE" in oversize.error
-    assert (accepted.message, excess, waiting) == (messages[1], DELAYED_QUOTA_EXCEEDED, None)
-    assert publisher.prepare(messages)[1].message is messages[1]
-    publisher.write(SimpleNamespace(produce=lambda *_: None), [accepted])
-    assert publisher.prepare(messages)[1] == DELAYED_QUOTA_EXCEEDED
+    assert (accepted.message, excess) == (messages[1], DELAYED_QUOTA_EXCEEDED)
 
 
 def test_a_spooled_delay_has_begun_and_passes_the_quota():

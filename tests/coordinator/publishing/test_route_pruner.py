@@ -13,7 +13,6 @@ from coordinator.subscriptions.pending_routes import PendingRoutes
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from sluicemq.contracts.persisted_log import Repeats
 from sluicemq.contracts.probe_record import ProbeAnswer
-from sluicemq.kafka_config.timeouts import RoundTrip
 from sluicemq.kafka_io import KafkaError, Message
 from tests.live.peers import eventually
 from tests.seeds import seeds
@@ -40,9 +39,7 @@ class Coordinator:
 
     def __init__(self, cluster):
         self.cluster, self.routes, self.unsent = cluster, PendingRoutes(), [deque() for _ in PARTITIONS]
-        self.probing = Prober(
-            "all", 2, "gw", self, self.routes, RouterView(2, 2), 1, lambda: None, RoundTrip(10)
-        )
+        self.probing = Prober("all", 2, "gw", self, self.routes, RouterView(2, 2), 1, lambda: None)
         self.probing._loop = SimpleNamespace(time=lambda: cluster.now, call_later=lambda *_: None)
 
     def append(self, _topic, _value, _key, headers, durable, partition):

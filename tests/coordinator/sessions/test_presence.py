@@ -1,4 +1,4 @@
-"""The reasons in presence messages, and the turns of postponed ones. test_random_walk.py checks their order."""
+"""The reasons in presence messages. test_random_walk.py checks their order."""
 
 from dataclasses import replace
 
@@ -6,7 +6,6 @@ import pytest
 
 from coordinator.sessions.effects import PublishPresence
 from coordinator.sessions.ownership import Ownership
-from coordinator.sessions.presence import RETRY_MS
 from sluicemq.contracts.session_event import (
     APPLICATION,
     CLEAR,
@@ -52,29 +51,6 @@ def test_each_change_has_its_reason_and_the_setting_changes_nothing_else(events,
     effects = effects_of(Ownership(has_presence=True))
     assert [change.change.reason for change in presence(effects)] == ["new_session", *reasons.split()]
     assert effects_of(Ownership()) == [effect for effect in effects if effect not in presence(effects)]
-
-
-def test_a_client_whose_messages_wait_holds_up_no_other():
-    owner = Ownership(has_presence=True)
-
-    def published(effects, *fitting):
-        settle = owner.presence.settle
-        due = [
-            change.change
-            for change in presence(effects)
-            if settle(change, fits=change.change.client_id in fitting)[0]
-        ]
-        return [f"{effect.client_id} {effect.state}" for effect in due]
-
-    for client_id, event in (("x", FIRST), ("x", END), ("y", FIRST), ("y", END), ("y", SECOND)):
-        assert not published(owner.apply(client_id, event, 0))
-    assert published(owner.apply("z", FIRST, 0), "z") == ["z online"]
-    assert not published(owner.expire(0, most=2), "y")
-    assert owner.next_deadline_ms == RETRY_MS
-    assert not owner.expire(RETRY_MS - 1)
-    assert published(owner.expire(RETRY_MS, most=2), "y") == ["y online", "y offline"]
-    assert published(owner.expire(RETRY_MS), "x", "y") == ["x online", "x offline", "y online"]
-    assert owner.presence.next_deadline_ms is None
 
 
 def test_long_client_ids_of_a_lost_node_are_spread_over_transactions():

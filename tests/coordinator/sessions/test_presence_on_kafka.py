@@ -8,7 +8,6 @@ from contextlib import closing
 import pytest
 
 from coordinator.sessions.presence_publications import PresencePublications
-from coordinator.subscriptions.pending_routes import PendingRoutes, RoutesTooLargeError
 from edge.mqtt.packets import Subscription
 from sluicemq.contracts import publish_record
 from sluicemq.contracts.presence_record import topic_of
@@ -39,18 +38,8 @@ def reasons(cluster, client_id):
 
 
 @pytest.mark.also_real
-async def test_postponed_messages_survive_their_owner_and_a_stopping_gateway_reports_its_clients(
-    start, cluster, monkeypatch
-):
-    crowded, header, prepare = {topic_of("popular")}, PendingRoutes.header, PresencePublications.prepare
-    longest = "\x01" * 65_535
-
-    def limited_header(routes, topic, *others):
-        if topic in crowded:
-            raise RoutesTooLargeError({0: 1}, {0: 0})
-        return header(routes, topic, *others)
-
-    monkeypatch.setattr(PendingRoutes, "header", limited_header)
+async def test_a_stopping_gateway_reports_its_clients(start, cluster, monkeypatch):
+    prepare, longest = PresencePublications.prepare, "\x01" * 65_535
     monkeypatch.setattr("coordinator.sessions.service._APPLY_SECONDS", 120)
     inbox = new_producer(cluster.kafka)
     for topic in (topic_of("popular"), f"$delayed/0/{topic_of('popular')}"):
@@ -65,11 +54,9 @@ async def test_postponed_messages_survive_their_owner_and_a_stopping_gateway_rep
         await gateway.stop()
     await asyncio.gather(*(client.ended for client in clients))
     assert reasons(cluster, longest) == ["new_session", "server_shutting_down"]
-    assert reasons(cluster, "popular") == []
 
     _, address = await start("gw2", presence=True)
     client = await join(address, "popular")
-    crowded.clear()
     await client.disconnect()
     await eventually(lambda: "normal" in reasons(cluster, "popular"), "the last message")
     expected = "new_session takenover new_session server_shutting_down new_session normal"

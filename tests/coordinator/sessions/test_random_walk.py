@@ -4,7 +4,7 @@ Checked at every step: no two live connections of one client (I7), each grant's 
 is, no application's topic is removed while the client needs it, and no will is published twice, or for a session that
 goes on (I8). Checked at the end: each will was published that had to be.
 
-Presence is postponed at random. It reports every grant and end once and in order, and its last message agrees with the
+Presence reports every grant and end once and in order, and its last message agrees with the
 stored session after every transaction, and with the gateways at the end.
 """
 
@@ -25,7 +25,6 @@ from coordinator.sessions.effects import (
     StoreRemoval,
 )
 from coordinator.sessions.ownership import Ownership, Process
-from coordinator.sessions.presence import RETRY_MS
 from sluicemq.contracts.application_progress import Progress
 from sluicemq.contracts.presence_record import PresenceChange
 from sluicemq.contracts.session_event import (
@@ -148,7 +147,7 @@ class BackEnd:
         return self.until_last_grant + since
 
     def check(self, stored: dict[bytes, object]) -> None:
-        changes = self.received + [record for record in stored.values() if isinstance(record, PresenceChange)]
+        changes = self.received
         session = stored.get(ID.encode())
         expected = self.expected(session is not None and session.state == CONNECTED, session is not None)
         assert [(change.state, change.connection, change.node) for change in changes] == expected
@@ -183,7 +182,6 @@ class World:
         self.oracle = Oracle()
         self.wills = Wills()
         self.back_end = BackEnd()
-        self.routes, self.chance_to_fit = random.Random(seed), (1.0, 0.9, 0.5)[seed % 3]
         self.grants = 0
         self.removed = 0
         self.asked: dict[str, ConnectRequested] = {}
@@ -370,12 +368,7 @@ class World:
 
     def take(self, effects: list[Effect]) -> None:
         """What the owner decided reaches Kafka at once, and gateways later."""
-        for effect in [effect for effect in effects if isinstance(effect, PublishPresence)]:
-            is_due, stored = self.owner.presence.settle(
-                effect, fits=self.routes.random() < self.chance_to_fit
-            )
-            self.back_end.received += [effect.change] * is_due
-            effects += filter(None, [stored])
+        self.back_end.received += [effect.change for effect in effects if isinstance(effect, PublishPresence)]
         self.write(effects)
         self.back_end.check(self.stored)
 
@@ -429,7 +422,5 @@ def test_session_invariants_hold_on_a_random_walk(seed: int) -> None:
     assert world.grants > 3
     for connection in world.wills.wanted:
         assert world.wills.published[connection] == (connection not in world.wills.void)
-    world.chance_to_fit = 1.0
-    world.take(world.owner.expire(world.now + RETRY_MS))
     last = world.back_end.received[-1]
     assert (last.state, last.connection) == ("online", *world.gateways["gw1"].live)

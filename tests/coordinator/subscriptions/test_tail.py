@@ -8,6 +8,7 @@ import pytest
 
 from coordinator.logs import Logs
 from coordinator.services import Services
+from coordinator.subscriptions.route_headers import RouteHeaders
 from coordinator.subscriptions.service import SubscriptionService
 from edge.gateway.link.replies import ask
 from sluicemq.contracts import subscription_record
@@ -95,7 +96,9 @@ async def test_an_item_waits_for_all_that_was_durable_before_it(setting: Setting
 
 async def test_system_messages_wait_for_the_event_loop_only_while_they_have_routes(setting: Setting) -> None:
     messages = [("$SYS/a", 1, 100)]
-    routes = setting.service.route_headers(lambda: False)
+    routes = RouteHeaders(
+        setting.service.view(lambda: False), setting.pending, setting.service.read_header, None
+    )
     await setting.subscribe("c", "#", kind=DEVICE_KIND)
     await setting.service.load()
     setting.tail.start()

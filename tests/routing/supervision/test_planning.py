@@ -212,3 +212,12 @@ def test_an_abandoned_removal_loses_nothing(cluster, router):
     cluster.removed[DOWNLINK] = epoch_ms() - 1
     assert router.is_outdated()
     assert router.roll_over(900).resumed == {DOWNLINK: {0: 500}}
+
+
+@pytest.mark.parametrize(
+    ("changes", "when_rested", "when_resting"), [(9_999, 0, 0), (10_000, 1, 0), (20_000, 1, 1)]
+)
+def test_a_storm_of_subscriptions_cuts_the_rest_short(router, cluster, changes, when_rested, when_resting):
+    cluster.end = changes
+    assert router.planner.is_table_stale(is_resting=False) == when_rested
+    assert router.planner.is_table_stale(is_resting=True) == when_resting

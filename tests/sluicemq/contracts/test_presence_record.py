@@ -7,7 +7,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sluicemq.contracts import session_record
 from sluicemq.contracts.presence_record import PresenceChange, encode, topic_of
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 from sluicemq.formats.system_topics import PRESENCE
@@ -21,10 +20,7 @@ GOLDEN = (
 
 
 def test_golden_bytes():
-    key = session_record.presence_key("id", 7_000)
-    assert key == b"id\0\0presence:7000"
-    assert encode(CHANGE) == session_record.encode(CHANGE) == GOLDEN
-    assert session_record.decode(key, GOLDEN) == CHANGE
+    assert encode(CHANGE) == GOLDEN
     assert topic_of("ü $/+#%\n\x85\U0001ffff") == "$SYS/clients/ü $%2F%2B%23%25%0A%C2%85%F0%9F%BF%BF/state"
 
 

@@ -7,9 +7,12 @@ from types import SimpleNamespace
 
 from confluent_kafka import KafkaError
 
+from coordinator.publishing.decision import PublishDecision
 from coordinator.publishing.delayed_publisher import DelayedPublisher
 from coordinator.publishing.delayed_quota import DelayedQuota
+from coordinator.publishing.hooked_retention import HookedRetention
 from coordinator.publishing.publisher import Publisher
+from coordinator.publishing.route_pruner import RoutePruner
 from coordinator.retained.quota import RetainedQuota
 from coordinator.subscriptions.pending_routes import PendingRoutes
 from edge.gateway.limits.rate import Rate
@@ -172,8 +175,10 @@ class Setting:
             self._barrier,
             self.routes,
             lambda: ("subscriptions-read", b"5,6"),
-            self.retained,
-            DelayedPublisher(context.partitioner, self.quota),
+            RoutePruner("publishes", 3, self.kafka, self.routes).make_room,
+            PublishDecision(
+                DelayedPublisher(context.partitioner, self.quota), HookedRetention(context, self.retained)
+            ),
             SimpleNamespace(superseded=(), write=lambda _, *write: self.fenced.append(write)),
         )
 

@@ -255,8 +255,7 @@ async def test_beyond_a_small_allowance_publishes_wait_in_order_for_the_quota_to
     setting.release()
     assert [prepared.message.payload for prepared, _ in setting.fenced] == [b"1"]
     setting.retained.allowance.is_loading = False
-    await eventually(lambda: setting.waiting, "the retry")
-    setting.release()
+    await eventually(lambda: len(setting.fenced) > 1, "the retry")
     assert [prepared.message.payload for prepared, _ in setting.fenced] == [b"1", b"2", b"3"]
 
 
@@ -264,12 +263,11 @@ async def test_beyond_a_small_allowance_publishes_wait_in_order_for_the_quota_to
 async def test_a_publish_without_room_to_wait_for_the_quota_is_rejected_with_that_cause(
     room, monkeypatch, caplog
 ):
-    setting, answers = Setting(), iter([True] * room + [False])
-    monkeypatch.setattr("edge.gateway.publish.pending.PendingPublish.postpone", lambda _: next(answers))
+    setting = Setting()
+    monkeypatch.setattr("coordinator.publishing.quota_waits._MAX_BYTES", room)
     setting.retained.allowance.is_loading = True
     for number in range(1, 3 + room):
         setting.publish(number, payload=b"x", topic=f"t{number}", retain=number < 3)
     setting.release()
     assert setting.counters.refused_publishes == 1
     assert "loads the retained" in caplog.text
-    assert "router" not in caplog.text

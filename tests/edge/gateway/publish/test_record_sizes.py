@@ -1,4 +1,4 @@
-"""Large packets and large route headers on a real Kafka, without a router."""
+"""Large packets on a real Kafka, without a router."""
 
 import asyncio
 from contextlib import closing
@@ -7,20 +7,13 @@ import pytest
 from typer.testing import CliRunner
 
 from admin.cli.topics import app
-from edge.gateway.connections.session_events import SessionEvents
 from edge.mqtt import packets
 from edge.mqtt.properties import Properties
 from edge.mqtt.writing import write_packet
 from routing.size_guard import SizeLimits, size_limits
-from sluicemq.contracts.publish_record import QOS_HEADERS
-from sluicemq.contracts.route_table import DEVICE
-from sluicemq.contracts.session_event import ConnectRequested
-from sluicemq.contracts.wall_clock import epoch_ms
-from sluicemq.contracts.will_record import Will
 from sluicemq.kafka_config.errors import KafkaNotReadyError
 from sluicemq.kafka_io.record_limits import check_packet_limit, record_limit
 from sluicemq.kafka_io.topics import create_topics
-from tests.coordinator.delayed.test_on_kafka import Log
 from tests.live.peers import V5, Peer, eventually
 
 pytestmark = pytest.mark.integration
@@ -54,34 +47,3 @@ async def test_the_packet_limit_is_raised_with_the_topics(cluster, start):
     with closing(writer):
         writer.write(write_packet(packets.Connect("c", V5, will=will), V5))
         assert (await reader.readexactly(4))[3] == 0x95
-
-
-async def test_wills_and_delayed_messages_wait_for_room_in_order(cluster, start):
-    gateway, address = await start("gw1")
-    pending = gateway.coordinator.subscriptions.pending
-    pending.on_too_large = None  # As with a router that answers, and has yet to load these routes.
-    for number in range(50_000):
-        pending.add(0, number, "fleet", f"{number:036}", DEVICE)
-    pending.advance(0, 50_000)
-    peer, other = await Peer.connect(address), await Peer.connect(address)
-    await peer.publish("$delayed/0/fleet", "first")
-    await peer.publish("$delayed/0/fleet", "second", qos=0)
-    will = Will("fleet", b"will", (QOS_HEADERS[1],))
-    SessionEvents(gateway.edge.context.link).send(
-        "lost", ConnectRequested("gone", "boot", "c", True, 0, 5, "DEVICE", epoch_ms(), will=will)
-    )
-    with closing(Log(cluster.kafka, cluster.topics.delayed)) as delayed:
-        await eventually(lambda: len(delayed.look()) == 3, "the owner to postpone the will")
-    await other.publish("$delayed/0/fleet", "other", qos=0)
-    with closing(Log(cluster.kafka, cluster.topics.publishes)) as published:
-        await eventually(published.look, "another client's message")
-        assert [record.value() for record in published.records] == [b"other"]
-        pending.prune(0, 50_000 - 25_870)  # what is left fills the record
-        await eventually(lambda: len(published.look()) == 4, "the postponed messages")
-    assert [record.value() for record in published.records if record.value() != b"will"] == [
-        b"other",
-        b"first",
-        b"second",
-    ]
-    for connected in (peer, other):
-        connected.client.drop()

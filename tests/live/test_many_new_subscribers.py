@@ -1,0 +1,47 @@
+"""A message whose new subscribers do not fit into its record reaches them all, and waits for no rollover."""
+
+import asyncio
+
+import pytest
+
+from edge.mqtt.packets import Will
+from edge.mqtt.properties import Properties
+from tests.venues import IS_SIMULATED
+
+pytestmark = pytest.mark.integration
+
+SUBSCRIBERS, ID_BYTES = 40, 60_000
+"""They fill a record, as 49,000 with UUIDs do."""
+
+
+@pytest.mark.also_real
+@pytest.mark.parametrize("kind", ["plain", "retained", "delayed", "will"])
+async def test_neither_the_message_nor_a_later_one_waits(
+    connect, gw1, gw2, topic, unique, kind, pytestconfig
+):
+    async def subscriber():
+        kept = Properties(session_expiry_interval=60)
+        device = await connect(gw2, client_id=unique("d").ljust(ID_BYTES, "x"), properties=kept)
+        await device.subscribe(topic, qos=1)
+        return device
+
+    will = Will(topic, b"first", qos=1) if kind == "will" else None
+    publisher, bystander = await connect(gw1, will=will), await connect(gw1)
+    await bystander.subscribe(f"{topic}/other")
+    await bystander.publish(f"{topic}/other", "the router runs")
+    await bystander.take()
+    devices = await asyncio.gather(*(subscriber() for _ in range(SUBSCRIBERS)))
+
+    # Less than the time between the simulation's rollovers. A real query needs longer to start.
+    async with asyncio.timeout(3 if pytestconfig.stash.get(IS_SIMULATED, False) else 120):
+        if kind == "will":
+            publisher.client.drop()
+            publisher = await connect(gw1, client_id=publisher.client_id)
+        prefix = "$delayed/0/" if kind == "delayed" else ""
+        if kind != "will":
+            await publisher.publish(prefix + topic, "first", retain=kind == "retained")
+        await publisher.publish(prefix + topic, "second")
+        await bystander.publish(f"{topic}/other", "other")
+        assert await bystander.payloads() == ["other"]
+        for device in devices:
+            assert await device.payloads(2) == ["first", "second"]
