@@ -158,6 +158,18 @@ class Connection:
     """When the client sent a packet for which the broker must close it."""
 
 
+@dataclass(frozen=True, slots=True)
+class SubscriptionOptions:
+    """What MQTT 5 adds to a SUBSCRIBE."""
+
+    identifier: int | None = None
+    no_local: bool = False
+    retain_as_published: bool = False
+
+
+NO_OPTIONS = SubscriptionOptions()
+
+
 @dataclass(slots=True)
 class Change:
     """A SUBSCRIBE or UNSUBSCRIBE with one filter. A session has one in flight at most."""
@@ -169,6 +181,7 @@ class Change:
     acknowledged_at: float = NEVER
     is_refused: bool = False
     """Whether it asked for an exclusive filter, and was told that another client has it. Its QoS is then None."""
+    options: SubscriptionOptions = NO_OPTIONS
 
 
 @dataclass(frozen=True, slots=True)
@@ -183,6 +196,7 @@ class Arrival:
     connection: int
     """An index into the session's connections."""
     retain: bool = False
+    """Whether it has RETAIN because it is the copy for a SUBSCRIBE."""
     dup: bool = False
     pause: float = 0.0
     """The seconds for which the client then read nothing."""
@@ -190,6 +204,10 @@ class Arrival:
     """Whether the client never sent its PUBACK."""
     is_unacknowledged: bool = False
     """Whether its PUBACK or PUBCOMP has not reached the node on this connection. Only the simulation can tell."""
+    identifiers: tuple[int, ...] = ()
+    """Its Subscription Identifiers."""
+    keeps_retain: bool = False
+    """Whether it has RETAIN although its session asks for no copies."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -219,6 +237,8 @@ class Session:
     is_application: bool = False
     discarded_at: float = NEVER
     """When a persistent session that its client has given up was gone, at the latest."""
+    skips_copies: bool = False
+    """Whether it has Retain Handling 2. Otherwise a value with Retain As Published looks like a copy."""
 
     @property
     def is_lasting(self) -> bool:

@@ -108,6 +108,10 @@ class ClientPlan:
     """If set, it has Receive Maximum 1 and waits so many seconds before it acknowledges the next message."""
     partner: str | None = None
     """A client with which it takes turns: it leaves only while that one is connected."""
+    has_identifiers: bool = False
+    """Whether most of its SUBSCRIBEs have a Subscription Identifier, which needs MQTT 5."""
+    has_options: bool = False
+    """Whether they also have No Local and Retain As Published at random. It then asks for no retained copies."""
 
     @property
     def is_application(self) -> bool:

@@ -222,6 +222,7 @@ class Roamer:
             list(connections),
             receive_maximum=plan.receive_maximum,
             is_application=plan.is_application,
+            skips_copies=plan.has_options,
         )
 
     def _new_client(self, packet: Connect, flows: Flows | None) -> Client:
@@ -322,17 +323,19 @@ def record_arrival(
 ) -> None:
     """Add a PUBLISH on a session's latest connection to the history and the timeline."""
     message, now = context.history.identify(packet.topic, packet.payload), context.timeline.now()
+    identifiers = packet.properties.subscription_identifiers
     context.timeline.record(
         f"{label} received {message or (packet.topic, packet.payload)} id={packet.packet_id} qos={packet.qos}"
-        f" dup={packet.dup:d} retain={packet.retain:d}"
+        f" dup={packet.dup:d} retain={packet.retain:d}{f' for {identifiers}' if identifiers else ''}"
     )
     number, connection = message.number if message else -1, len(session.connections) - 1
-    session.arrivals.append(
-        Arrival(packet.topic, number, packet.qos, now, connection, packet.retain, packet.dup, pause)
-    )
+    is_copy = packet.retain and not session.skips_copies
+    arrival = Arrival(packet.topic, number, packet.qos, now, connection, is_copy, packet.dup, pause)
+    keeps_retain = packet.retain and session.skips_copies
+    session.arrivals.append(replace(arrival, identifiers=identifiers, keeps_retain=keeps_retain))
     if packet.qos and context.expect_acknowledgement:
         context.expect_acknowledgement(session, packet.packet_id)
-    if message and not packet.retain:
+    if message and not is_copy:
         message.delivered_at = min(message.delivered_at, now)
 
 

@@ -2,7 +2,8 @@
 
 import asyncio
 from contextlib import suppress
-from functools import partial
+from functools import cached_property, partial
+from random import Random
 
 import msgspec
 
@@ -12,9 +13,17 @@ from edge.mqtt.packets import Publish, Subscription
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.reason_codes import FAILURE, ReasonCode
 from sluicemq.contracts.presence_record import PresenceChange, topic_of
-from sluicemq.formats.topics import is_exclusive
+from sluicemq.formats.topics import is_exclusive, parse_share
 from tests.chaos.context import RunContext
-from tests.chaos.history import NEVER, Change, Connection, Message, PresenceArrival
+from tests.chaos.history import (
+    NEVER,
+    NO_OPTIONS,
+    Change,
+    Connection,
+    Message,
+    PresenceArrival,
+    SubscriptionOptions,
+)
 from tests.chaos.plan import PresencePlan, PublisherPlan, SubscriberPlan
 from tests.chaos.roamer import Roamer
 
@@ -27,6 +36,10 @@ _ACCEPTED = (
     # The response to a PUBREL that is resent after a lost PUBCOMP: not an error during recovery (section 3.7.2.1).
     ReasonCode.PACKET_IDENTIFIER_NOT_FOUND,
 )
+_SAME_OPTIONS = 0.4
+"""The share of the SUBSCRIBEs that repeat their filter's last options."""
+_NO_COPIES = 2
+"""As Retain Handling."""
 
 
 class Publisher(Roamer):
@@ -152,8 +165,14 @@ class Subscriber(Roamer):
             reasons = await client.unsubscribe(filter)
             is_accepted = all(reason < FAILURE for reason in reasons)
         else:
-            self._record(f"SUBSCRIBE {filter} qos={qos}")
-            reasons = await client.subscribe(Subscription(filter, qos))
+            options = change.options = self._options_for(filter)
+            self._record(f"SUBSCRIBE {filter} qos={qos}{'' if options == NO_OPTIONS else f' {options}'}")
+            handling = _NO_COPIES if self._session.skips_copies else 0
+            wanted = Subscription(filter, qos, options.no_local, options.retain_as_published, handling)
+            identifiers = () if options.identifier is None else (options.identifier,)
+            reasons = await client.subscribe(
+                wanted, properties=Properties(subscription_identifiers=identifiers)
+            )
             if is_exclusive(filter) and reasons == (ReasonCode.QUOTA_EXCEEDED,):
                 change.qos, change.is_refused = None, True
             is_accepted = reasons == (qos,) or change.is_refused
@@ -162,6 +181,24 @@ class Subscriber(Roamer):
             client.drop()
             raise ConnectionLostError(f"{self.name} got {reasons} for {filter}.")
         change.acknowledged_at = self._timeline.now()
+
+    @cached_property
+    def _choice_of_options(self) -> Random:
+        return self._context.options.random(f"{self.name} options")
+
+    def _options_for(self, filter: str) -> SubscriptionOptions:
+        """For the latest change. A new identifier is its number in the session, so that a delivery names it."""
+        if not (self.plan.has_identifiers or self.plan.has_options):
+            return NO_OPTIONS
+        chance, changes = self._choice_of_options.random, self._session.changes
+        earlier = [change for change in changes[:-1] if change.filter == filter and change.qos is not None]
+        if earlier and chance() < _SAME_OPTIONS:
+            return earlier[-1].options
+        identifier = len(changes) if chance() < 0.8 else None
+        if not self.plan.has_options:
+            return SubscriptionOptions(identifier)
+        no_local = not parse_share(filter) and chance() < 0.6  # [MQTT-3.8.3-4]
+        return SubscriptionOptions(identifier, no_local, retain_as_published=chance() < 0.5)
 
 
 class PresenceSubscriber(Subscriber):

@@ -175,6 +175,21 @@ class Sweeping(Publisher):
 
 
 @dataclass(frozen=True)
+class ConversingPlan(PublisherPlan, SubscriberPlan):
+    """It subscribes to topics on which it also publishes. A clean session can only publish at QoS 0."""
+
+
+class Conversing(Publisher, Subscriber):
+    @property
+    def is_drained(self):
+        return Publisher.is_drained.fget(self) and Subscriber.is_drained.fget(self)
+
+    async def _prepare(self, client, session_present):
+        await Publisher._prepare(self, client, session_present)
+        await Subscriber._prepare(self, client, session_present)
+
+
+@dataclass(frozen=True)
 class AdministeredPlan(SubscriberPlan):
     """An administrator makes its changes, whether it is connected or not, and disconnects it now and then."""
 
@@ -226,6 +241,7 @@ _CLIENTS = {
     AdministeredPlan: Administered,
     ForgetfulPlan: Forgetful,
     CarelessPlan: Careless,
+    ConversingPlan: Conversing,
     RestartingPlan: Restarting,
     SweepingPlan: Sweeping,
     **HASTY_CLIENTS,

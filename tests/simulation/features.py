@@ -22,6 +22,7 @@ from tests.chaos.plan import (
 from tests.simulation.clients import (
     AdministeredPlan,
     CarelessPlan,
+    ConversingPlan,
     ForgetfulPlan,
     RestartingPlan,
     SweepingPlan,
@@ -71,7 +72,7 @@ def _publisher(random, name, levels=(1, 2), plan=PublisherPlan, version=None, **
 
 
 def _subscriber(random, name, filter, qos, plan=SubscriberPlan, version=None, **fields):
-    needs_mqtt_5 = "pause" in fields or plan is RestartingPlan
+    needs_mqtt_5 = "pause" in fields or "has_options" in fields or plan is RestartingPlan
     version = V5 if needs_mqtt_5 else version or random.choice((V4, V5))
     return plan(name, version, filter, qos, **(random.choice(_HABITS) | fields))
 
@@ -223,6 +224,51 @@ def subscription_changes(random):
             _subscriber(random, f"{kind}changing", kept, 0, is_persistent=kind != "clean-", **fields)
             for kind in random.sample(("device-", APPLICATION, "clean-"), 2)
         ),
+    ]
+
+
+@feature
+def subscription_options(random):
+    """They change No Local, Retain As Published and identifiers of overlapping filters, and hear themselves or not."""
+    kept, narrow = f"{ROOT}/options/#", f"{ROOT}/options/+"
+
+    def conversing(kind):
+        own, is_persistent = f"{ROOT}/options/{kind}own", kind != "clean-"
+        levels = random.choice(((1, 2), (0, 1, 2)))
+        changes = (*product([kept], levels * 2), *product((narrow, own), (None, None, *levels)))
+        fields = {
+            "topics": ((own, random.choice((1, 2)) if is_persistent else 0),),
+            "changes": changes,
+            "between_changes": (0.02, random.choice((1.0, 4.0))),
+            "is_persistent": is_persistent,
+        }
+        name = f"{kind}conversing"
+        return _subscriber(random, name, kept, 1, ConversingPlan, retained=0.5, has_options=True, **fields)
+
+    fading = {"online": (1.0, 5.0), "offline": (0.0, 1.0), "has_options": True} | _rejoining(narrow, 2)
+    return [
+        _publisher(random, "options", plan=HastyPublisherPlan, pace=1.0, retained=0.5),
+        *map(conversing, random.sample(("device-", APPLICATION, "clean-"), 2)),
+        _subscriber(
+            random, f"{random.choice(('device-', APPLICATION))}options", kept, 1, FadingPlan, **fading
+        ),
+    ]
+
+
+@feature
+def shared_options(random):
+    """Each member has its own options, and keeps changing them."""
+    kind, qos = random.choice(("", "", APPLICATION)), random.choice((1, 2))
+    folder = "appshares" if kind else "opted"
+    group = f"$share/opted/{ROOT}/{folder}/#"
+    replacing = {"changes": ((group, qos),), "between_changes": (0.3, 5.0), "has_options": True}
+    rejoining = _rejoining(group, qos) | _perhaps_slow(random) | {"has_options": True}
+    publisher = _publisher(random, "opted", retained=0.5)
+    return [
+        replace(publisher, topics=((f"{ROOT}/{folder}/opted", qos),)),
+        _subscriber(random, f"{kind}member-opted-1", group, qos, **replacing),
+        _subscriber(random, f"{kind}member-opted-2", group, qos, is_persistent=bool(kind), **rejoining),
+        *([] if kind else [_subscriber(random, "member-opted-3", group, qos, **rejoining)]),
     ]
 
 

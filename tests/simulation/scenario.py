@@ -8,7 +8,7 @@ from random import Random
 
 from sluicemq.contracts.sharing import Sharing
 from tests.chaos.history import Limits
-from tests.chaos.plan import SHARING, ClientPlan
+from tests.chaos.plan import SHARING, V5, ClientPlan
 from tests.simulation import limits
 from tests.simulation.cluster import Layout
 from tests.simulation.faults import BACKGROUND, FAULTS
@@ -23,6 +23,7 @@ _ROLLOVERS = (2.0, 6.0, 60.0)
 _GROWING_SHARE = 0.1
 _TENANTS_SHARE = 0.1
 _LOGINS_SHARE = 0.25
+_IDENTIFIERS_SHARE = 0.5
 _OFFLINE_SHARE = 0.5
 _UPGRADE_SHARE = 0.2
 """Both are of the seeds with a spool."""
@@ -94,6 +95,8 @@ def scenario_of(seed):
     if any(plan.has_will for plan in plans):
         plans.append(will_watcher())
     plans = [replace(plan, home=f"edge{layout.edges}") if plan.home else plan for plan in plans]
+    if random("identifiers").random() < _IDENTIFIERS_SHARE:
+        plans = [replace(plan, has_identifiers=plan.version is V5) for plan in plans]
     tiny, speed = limits.choose(random("tiny")), _speed(random("speed"))
     if "full_headers" in limits.traits_of(tiny):  # Publishes then wait for the next rollover.
         layout.rollover_seconds = min(_ROLLOVERS)

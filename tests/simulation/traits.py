@@ -45,6 +45,7 @@ def traits_of(scenario):
         "spreading_shares": layout.settings["share_strategy"] in ("round_robin", "random"),
         "tenants": bool(scenario.tenants),
         "logins": scenario.has_logins,
+        "identifiers": any(plan.has_identifiers for plan in scenario.plans),
         "no_faults": not scenario.faults,
         "small_pages": _PAGE in scenario.tiny,
         "several_faults": len(scenario.faults) > 1,

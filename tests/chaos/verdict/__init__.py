@@ -17,6 +17,7 @@ from tests.chaos.verdict.exclusive import check_exclusive_filters
 from tests.chaos.verdict.excuses import Cause
 from tests.chaos.verdict.initial_messages import check_initial_messages
 from tests.chaos.verdict.losses import check_losses
+from tests.chaos.verdict.options import check_options
 from tests.chaos.verdict.order import check_order
 from tests.chaos.verdict.presence import check_presence
 from tests.chaos.verdict.receivers import Evidence
@@ -30,6 +31,7 @@ _CHECKS = (
     check_acknowledgements,
     check_refusals,
     check_deliveries,
+    check_options,
     check_losses,
     check_duplicates,
     check_order,

@@ -29,7 +29,9 @@ def check_retained(evidence: Evidence) -> Iterator[Case]:
             subscribes = [
                 change
                 for change in reception.changes
-                if change.qos is not None and not parse_share(change.filter)
+                if change.qos is not None
+                and not parse_share(change.filter)
+                and not subscriber.session.skips_copies
             ]
             yield from _check_progress(evidence.health, reception)
             yield from _check_copies(evidence, subscriber, reception, subscribes)

@@ -103,6 +103,9 @@ def receptions(history: History, session: Session) -> Iterator[Reception]:
             arrivals[arrival.topic].append(arrival)
     for topic, messages in history.published.items():
         changes = [change for change in session.changes if covers(change.filter, topic)]
+        if history.publishers.get(topic) == session.client:
+            # For a client's own messages, No Local is as good as no subscription [MQTT-3.8.3-3].
+            changes = [replace(change, qos=None) if change.options.no_local else change for change in changes]
         if messages and (changes or topic in arrivals):
             yield Reception(session, messages, changes, arrivals[topic])
 

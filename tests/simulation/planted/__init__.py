@@ -9,6 +9,7 @@ from tests.simulation.planted import (
     backups,
     drops,
     hooks,
+    options,
     persistence,
     publishing,
     retained,
@@ -22,6 +23,7 @@ PLANTED = {
     for subject in (
         publishing,
         subscriptions,
+        options,
         persistence,
         sessions,
         retained,
