@@ -39,7 +39,7 @@ class Edit:
     @property
     def target(self):
         found = pkgutil.resolve_name(self.function)
-        return found.fget if isinstance(found, property) else found
+        return found.fget if isinstance(found, property) else getattr(found, "__func__", found)
 
 
 def _nested_in(code):
