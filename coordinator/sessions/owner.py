@@ -163,7 +163,7 @@ class Owner(GroupRole[OwnedPartition]):
         awaited = self._decide(batch)
         self._tenants.report()
         decided = self._with_bookkeeping(awaited, partitions)
-        gathered = self._commit(batch, decided, decided_at) if decided else 0.0
+        gathered = self._commit(batch, decided) if decided else 0.0
         self._watch(partitions)
         self._returns.start([owned.ownership.returns for owned in partitions])
         self.sessions = sum(owned.ownership.census.sessions for owned in partitions)
@@ -206,10 +206,10 @@ class Owner(GroupRole[OwnedPartition]):
             self._bookkeeping.due_by(now + UNHURRIED)
         return awaited
 
-    def _commit(self, batch: GroupBatch[OwnedPartition], decided: Decided, decided_at: float) -> float:
+    def _commit(self, batch: GroupBatch[OwnedPartition], decided: Decided) -> float:
         batch.changed.update(owned.number for owned, _ in decided)  # a failure loses their deferred effects
         whole = [(owned, owned.to_commit(effects)) for owned, effects in decided]
-        return self._transactions.commit(batch, whole, decided_at)
+        return self._transactions.commit(batch, whole)
 
     def _pause_after(self, batch: GroupBatch[OwnedPartition], seconds: float, *, is_awaited: bool) -> float:
         """How long the next events accumulate after a batch that took so many seconds."""
@@ -234,8 +234,8 @@ class Owner(GroupRole[OwnedPartition]):
         ]
         if repairs:
             # Nothing fences the repairs, so an empty commit first proves that this owner's state is current.
-            self._commit(batch, [(owned, []) for owned, _ in repairs], time.monotonic())
-            self._commit(batch, repairs, time.monotonic())
+            self._commit(batch, [(owned, []) for owned, _ in repairs])
+            self._commit(batch, repairs)
 
     def _watch(self, partitions: Collection[OwnedPartition]) -> None:
         self._liveness.watch(

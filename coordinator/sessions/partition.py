@@ -14,7 +14,7 @@ from coordinator.subscriptions.tombstones import RecentTombstones
 from sluicemq.contracts import removal_record, session_event, session_record
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.session_census import Census
-from sluicemq.contracts.session_event import ConnectionEnded, ConnectRequested, SessionEvent
+from sluicemq.contracts.session_event import APPLICATION, ConnectionEnded, ConnectRequested, SessionEvent
 from sluicemq.contracts.shared_record import is_group
 from sluicemq.contracts.subscription_record import SEPARATOR
 from sluicemq.formats.errors import RecordError
@@ -90,7 +90,9 @@ class OwnedPartition:
             event.connection for _, event in events if type(event) is ConnectionEnded and event.expiry is None
         }
         for client_id, event in events:
-            if type(event) is ConnectRequested and event.connection in withdrawn:
+            if type(event) is ConnectRequested and (
+                event.connection in withdrawn or self._would_lose_queue(client_id, event)
+            ):
                 effects.append(rejection(client_id, event, _SERVER_UNAVAILABLE))
             else:
                 effects += self.ownership.apply(client_id, event, now_ms, others)
@@ -114,6 +116,16 @@ class OwnedPartition:
         deferred = self.deferred
         self.deferred = []
         return without_superseded([*deferred, *effects])
+
+    def _would_lose_queue(self, client_id: str, event: ConnectRequested) -> bool:
+        if (
+            client_id not in self.ownership.removals.deleting
+            or event.client_type != APPLICATION
+            or not event.expiry
+        ):
+            return False
+        log.warning("Refused %r, because Kafka has yet to confirm the deletion of its old topic", client_id)
+        return True
 
     def _decode(self, records: Sequence[Message]) -> Iterator[tuple[str, SessionEvent]]:
         for message in records:

@@ -8,8 +8,9 @@ from collections import OrderedDict
 from collections.abc import Container, Iterator
 
 from coordinator.sessions.effects import RemoveTopic, StoreRemoval
+from sluicemq.contracts.removal_record import DELETING
 
-_POSTPONE_MS = 1_000  # on top of the delay, which may be 0
+_POSTPONE_MS = 1_000
 _AT_ONCE = 20
 """Topics deleted in one batch; each takes some milliseconds, while CONNECTs wait."""
 
@@ -26,16 +27,21 @@ class Removals:
         """Whether a new entry also needs `begin_wait` and then `release` to become due (removal_gate.py)."""
         self._new: set[str] = set()
         self._waiting: set[str] = set()
+        self.deleting: set[str] = set()
+        """The clients whose topic a request may still delete (topic_removal.py)."""
 
     def put(self, client_id: str, due_at_ms: int | None) -> None:
         """Restore a stored entry; None deletes it."""
         self._due.pop(client_id, None)
         self._new.discard(client_id)
         self._waiting.discard(client_id)
+        self.deleting.discard(client_id)
         if due_at_ms is None:
             return
         self._due[client_id] = due_at_ms
-        if self.is_gated:
+        if due_at_ms == DELETING:
+            self.deleting.add(client_id)
+        if self.is_gated and due_at_ms != DELETING:
             self._new.add(client_id)
         else:
             heapq.heappush(self._heap, (due_at_ms, client_id))
@@ -58,8 +64,18 @@ class Removals:
         self.put(client_id, due_at_ms)
         return StoreRemoval(client_id, due_at_ms)
 
+    def postpone(self, client_id: str, now_ms: int) -> None:
+        """Let `due` return a client again soon."""
+        self._due[client_id] = now_ms + _POSTPONE_MS
+        heapq.heappush(self._heap, (self._due[client_id], client_id))
+
+    def begin(self, client_id: str) -> StoreRemoval:
+        """Keep a due client away from its topic, until `cancel`."""
+        self.deleting.add(client_id)
+        return StoreRemoval(client_id, DELETING)
+
     def cancel(self, client_id: str) -> Iterator[StoreRemoval]:
-        """Cancel a deletion."""
+        """Forget a deletion that is no longer wanted, or is done."""
         if client_id in self._due:
             self.put(client_id, None)
             yield StoreRemoval(client_id, None)
@@ -69,19 +85,17 @@ class Removals:
         """The earliest time to call `due`; None if nothing is scheduled."""
         return self._heap[0][0] if self._heap else None
 
-    def due(self, now_ms: int, in_use: Container[str] = ()) -> Iterator[RemoveTopic | StoreRemoval]:
-        """Delete a batch of due topics, oldest first. Those of the clients in `in_use` are postponed."""
+    def due(self, now_ms: int, in_use: Container[str] = ()) -> Iterator[RemoveTopic]:
+        """The oldest due topics, each to `begin`, `postpone` or `cancel`. Those `in_use` are postponed."""
         left = _AT_ONCE
         while self._heap and self._heap[0][0] <= now_ms and left:
             at_ms, client_id = heapq.heappop(self._heap)
             if self._due.get(client_id) == at_ms:
                 left -= 1
                 if client_id in in_use:
-                    yield self.queue(client_id, now_ms + _POSTPONE_MS)
-                    continue
-                self.put(client_id, None)
-                yield RemoveTopic(client_id)
-                yield StoreRemoval(client_id, None)
+                    self.postpone(client_id, now_ms)
+                else:
+                    yield RemoveTopic(client_id)
 
 
 class Leftovers:

@@ -37,7 +37,6 @@ from sluicemq.contracts.kafka_topics import MAX_SESSION_RECORD_BYTES, KafkaTopic
 from sluicemq.contracts.persisted_record import EventKind
 from sluicemq.contracts.session_event import APPLICATION, Granted, SessionAnswer
 from sluicemq.contracts.session_subscriptions import portions_of
-from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.kafka_io import KafkaError, KafkaException, Producer, TopicPartition
 from sluicemq.kafka_io.clients import new_producer
 from sluicemq.kafka_io.groups.role import GroupBatch
@@ -74,8 +73,8 @@ class Transactions:
         self._removal = TopicRemoval(kafka, topics)
         self._deferred: Producer | None = None
 
-    def commit(self, batch: GroupBatch[OwnedPartition], decided: Decided, decided_at: float) -> float:
-        """Write the effects that were decided at `decided_at` (by `time.monotonic`).
+    def commit(self, batch: GroupBatch[OwnedPartition], decided: Decided) -> float:
+        """Write the effects.
 
         Returns:
             The seconds for which presence delayed the transaction.
@@ -83,9 +82,7 @@ class Transactions:
         Raises:
             KafkaException, KafkaNotReadyError: The outcome is unknown; reload the partitions.
         """
-        for owned, some in decided:
-            for client_id in self._removal.remove(some, decided_at):
-                some.append(owned.ownership.removals.queue(client_id, epoch_ms()))
+        doomed = self._removal.prepare(decided)
         effects = [effect for _, some in decided for effect in some if type(effect) is not PublishPresence]
         changes = [effect.change for _, some in decided for effect in some if type(effect) is PublishPresence]
         self._plain.write(effects)
@@ -121,6 +118,8 @@ class Transactions:
         for topic, key, value in responses:
             if topic.name in unavailable:
                 self._defer(topic.name, key, value)
+        if doomed:
+            self._removal.delete(doomed)
         return delay
 
     def close(self) -> None:

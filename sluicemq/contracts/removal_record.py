@@ -8,6 +8,9 @@ from sluicemq.contracts import json_text
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
 
+DELETING = -1
+"""As `due_at_ms`: a request to delete the topic may be under way, so no session may use it."""
+
 
 def encode(due_at_ms: int) -> bytes:
     """The value: when to remove the topic, ms since 1970."""

@@ -48,12 +48,13 @@ def _fix_string_hashes():
 def _replace_kafka_clients():
     import confluent_kafka.admin
 
-    from tests.simulation.kafka.admin import AdminClient
+    from tests.simulation.kafka.admin import AdminClient, PythonAdmin
     from tests.simulation.kafka.consumer import Consumer
     from tests.simulation.kafka.producer import Producer
 
     confluent_kafka.Producer, confluent_kafka.Consumer = Producer, Consumer
     confluent_kafka.admin.AdminClient = AdminClient
+    importlib.import_module("sluicemq.kafka_io.deletion").new_python_admin = PythonAdmin
 
 
 def _import_roles():

@@ -284,7 +284,7 @@ def test_an_applications_topic_is_removed_once_and_only_if_it_is_due() -> None:
     ownership, _ = run(app("a"), ended("a"), connect("b"), ended("b"), now_ms=1_000)
     assert said(ownership.expire(60_000)) == []
     assert said(ownership.expire(600_999)) == []
-    assert said(ownership.expire(601_000)) == ["remove topic", "keep topic"]
+    assert said(ownership.expire(601_000)) == ["remove topic"]
     assert ownership.next_deadline_ms is None
 
 

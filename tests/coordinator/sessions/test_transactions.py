@@ -1,14 +1,15 @@
 """What an owner writes for administrators and for unavailable topics, on the mock cluster."""
 
-import time
 from contextlib import closing
 from types import SimpleNamespace
 from unittest.mock import Mock
+from uuid import uuid4
 
 import pytest
-from confluent_kafka import KafkaError, KafkaException, TopicPartition
+from confluent_kafka import KafkaException, TopicPartition
 
-from coordinator.sessions.effects import Answer, Clear, Effect, RemoveTopic, Reply, StoreRemoval, Subscribe
+from coordinator.sessions import topic_removal
+from coordinator.sessions.effects import Answer, Clear, Effect, RemoveTopic, Reply, Subscribe
 from coordinator.sessions.removals import Removals
 from coordinator.sessions.transactions import Transactions
 from sluicemq.contracts import command_answer, removal_record, session_event, subscription_record
@@ -24,7 +25,6 @@ from sluicemq.kafka_io.destinations import Destinations
 from sluicemq.kafka_io.groups.role import GroupBatch
 from sluicemq.kafka_io.offsets import Offsets
 from sluicemq.kafka_io.ranges import RangeReader
-from sluicemq.kafka_io.shared_clients import shared_clients
 from sluicemq.kafka_io.topic_cache import TopicCache
 from sluicemq.kafka_io.transactions import fencing_producer
 from tests.sluicemq.kafka_io.groups.batches import batch_on
@@ -63,15 +63,14 @@ def commit(brokers, monkeypatch):
         destinations=Destinations(kafka, TopicCache(kafka)),
         partitions={TOPICS.subscriptions: 4},
     )
-    owned = SimpleNamespace(
-        number=0, next_offset=7, ownership=SimpleNamespace(census=Census(1), removals=Removals(600_000))
-    )
+    ownership = SimpleNamespace(census=Census(1), removals=Removals(600_000), contested={"waiting": None})
+    owned = SimpleNamespace(number=0, next_offset=7, ownership=ownership, deferred=[])
     with (
         closing(new_consumer(kafka)) as group,
         closing(Transactions(context, Mock(), Mock())) as work,
     ):
         batch = batch_on(fencing_producer(kafka, "id"), {0: owned}, kafka, group.consumer_group_metadata())
-        yield lambda effects, age=0.0: work.commit(batch, [(owned, effects)], time.monotonic() - age)
+        yield lambda effects: work.commit(batch, [(owned, effects)])
 
 
 def read(kafka: str, topic: str, partition: int) -> tuple[bytes, bytes]:
@@ -122,21 +121,31 @@ def test_a_commit_is_abandoned_when_its_topic_goes_offline_after_the_check(broke
         commit([Answer("gw2", "late", session_event.Rejected("connection", 0x97))])
 
 
-@pytest.mark.parametrize("age", [0.0, 60.0], ids=["unanswered", "decided too long ago"])
-def test_a_topic_that_cannot_be_deleted_now_is_scheduled_again_and_stops_no_connect(
-    brokers, commit, monkeypatch, age
-):
-    unanswered = Mock(**{"result.side_effect": KafkaException(KafkaError(KafkaError._TIMED_OUT))})
-    delete = Mock(return_value={TOPICS.application("app"): unanswered})
-    monkeypatch.setattr(shared_clients(brokers.bootstrap).admin, "delete_topics", delete)
+@pytest.fixture
+def delete(monkeypatch):
+    monkeypatch.setattr(topic_removal, "topic_ids", lambda _, names: {name: uuid4() for name in names})
+    monkeypatch.setattr(topic_removal, "delete_topics", delete := Mock())
+    return delete
+
+
+def test_a_topic_that_cannot_be_deleted_now_stays_marked_and_stops_no_connect(brokers, commit, delete):
+    delete.side_effect = KafkaNotReadyError("timed out")
     answer = Answer("gw1", "served", session_event.Rejected("connection", 0x97))
     for _ in range(2):
-        commit([answer, RemoveTopic("app"), StoreRemoval("app", None)], age)
-    assert delete.call_count == (0 if age else 1)
+        commit([answer, RemoveTopic("app")])
+    assert delete.call_count == 1
     assert read(brokers.bootstrap, TOPICS.session_responses("gw1"), 0)[0] == b"served"
     end = Offsets(brokers.bootstrap).end(TOPICS.removed_applications)
     [last] = RangeReader(brokers.bootstrap).latest(TOPICS.removed_applications, 0, 0, end)
-    assert removal_record.decode(last.key(), last.value())[1] > time.time() * 1_000
+    assert removal_record.decode(last.key(), last.value()) == ("app", removal_record.DELETING)
+
+
+def test_no_topic_is_deleted_for_a_waiting_client_or_by_a_replaced_owner(commit, delete, monkeypatch):
+    commit([RemoveTopic("waiting")])
+    monkeypatch.setattr(GroupBatch, "commit", Mock(side_effect=KafkaException("fenced")))
+    with pytest.raises(KafkaException):
+        commit([RemoveTopic("app")])
+    delete.assert_not_called()
 
 
 def test_a_replaced_owner_clears_no_queue(brokers, commit, monkeypatch):

@@ -1,11 +1,14 @@
 """`confluent_kafka.admin.AdminClient`, as far as nodes use it."""
 
+from base64 import b64decode
 from concurrent.futures import Future
 from functools import partial
 from types import SimpleNamespace
+from uuid import UUID
 
 from confluent_kafka import IsolationLevel, KafkaError, KafkaException, Node
 from confluent_kafka.admin import ConfigEntry, ConfigSource
+from kafka.errors import KafkaTimeoutError
 
 from tests.simulation.kafka.broker import broker
 from tests.simulation.kafka.client import BROKER_ID, Client, failure, this_broker
@@ -41,7 +44,11 @@ class AdminClient(Client):
         return self._request(by_name, create, request_timeout)
 
     def delete_topics(self, names, request_timeout=None, **_options):
+        """Unlike librdkafka, it also takes ids, for `PythonAdmin`."""
+
         def delete(name):
+            if isinstance(name, UUID):
+                name = next((topic.name for topic in broker.topics.values() if _uuid(topic) == name), None)
             for partition in _topic(name).partitions:
                 for fetch in partition.fetches:
                     fetch.expire()
@@ -101,6 +108,32 @@ class AdminClient(Client):
         )
         self.process.call_later(timeout or self.config.get("socket.timeout.ms", 60_000) / 1_000, time_out)
         return futures
+
+
+class PythonAdmin:
+    """kafka-python's admin client, as far as nodes use it."""
+
+    def __init__(self, _kafka, seconds):
+        self._client, self._seconds = AdminClient({}), seconds
+
+    def delete_topics(self, ids, **_options):
+        answers = self._client.delete_topics(ids, request_timeout=self._seconds)
+        return {"topics": [{"name": None, "error_code": _error_code(answer)} for answer in answers.values()]}
+
+    def close(self):
+        self._client.is_closed = True
+
+
+def _error_code(answer):
+    if (error := answer.exception()) is None:
+        return 0
+    if error.args[0].code() == KafkaError._TIMED_OUT:
+        raise KafkaTimeoutError
+    return KafkaError.UNKNOWN_TOPIC_ID
+
+
+def _uuid(topic):
+    return UUID(bytes=b64decode(f"{topic.id}=="))
 
 
 def _outcome(act, subject):

@@ -18,7 +18,7 @@ MAIN_FEATURES = (
     "tests/live/test_wills.py::test_will_publication_depends_on_how_the_connection_ends",
 )
 CONTRACT = "tests/simulation/kafka/test_contract.py"
-SCRIPTS = "tests/simulation/live/scripted.py"
+SCRIPTS = ("tests/simulation/live/scripted.py", "tests/simulation/live/scripted_delays.py")
 OUTSIDE_TENANTS = (
     "tests/live/failures",  # The seeds have tenants under faults.
     "tests/live/clusters/test_who_receives.py",  # It has its own logins.
@@ -69,7 +69,7 @@ def test_the_model_keeps_the_contract_and_the_main_features_work(pytestconfig):
 
 @pytest.mark.simulation
 def test_the_scripts_pass(pytestconfig):
-    assert passed_on_the_simulation(pytestconfig.rootpath, SCRIPTS)
+    assert passed_on_the_simulation(pytestconfig.rootpath, *SCRIPTS)
 
 
 @pytest.mark.simulation
