@@ -20,9 +20,11 @@ lazy from admin.backup.logs import Logs
 lazy from admin.cluster.integrations import current_worker
 lazy from admin.cluster.states import ALIVE, StateReader
 lazy from sluicemq.contracts import delayed_record
+lazy from sluicemq.contracts.hooked_record import PAUSE_KEY
 lazy from sluicemq.contracts.ordering import OrderingRules, TopicPartitioner
 lazy from sluicemq.kafka_io.settings_log import SettingsLog
 lazy from sluicemq.kafka_io.topics import partition_count
+lazy from sluicemq.kafka_io.writing import Record, Writer
 
 SECONDS_TO_CATCH_UP = 90.0
 """A router that still runs stores its position once a minute."""
@@ -71,6 +73,7 @@ def grow(
     is_changing = has_new_rules or partitions > count
     if is_changing:
         await_preconditions(logs, notify, seconds, allows_reordering=allows_reordering)
+        _mark_pause(logs)
     if has_new_rules:
         if not allows_reordering:
             _require_same_schedulers(logs, settings.rules, rules)
@@ -105,6 +108,15 @@ def await_preconditions(
                 notify(f"{problem}; waiting for up to {seconds - waited:.0f} s …")
                 waits_for = problem
             time.sleep(_POLL_SECONDS)
+
+
+def _mark_pause(logs: Logs) -> None:
+    """Only coordinators can publish what hooks have handed back. They finish that before anything newer."""
+    topic = logs.topics.hooked
+    ends = logs.ends(topic)
+    value = ",".join(str(ends[partition]) for partition in sorted(ends)).encode()
+    with closing(Writer(logs.kafka)) as writer:
+        writer.write_all(Record(topic, PAUSE_KEY, value, partition=partition) for partition in ends)
 
 
 def _require_no_coordinator(logs: Logs) -> None:

@@ -87,7 +87,8 @@ def _has_untaken_hooked(logs: Logs, ends: dict[int, int]) -> bool:
         untaken = logs.ranges.records(
             logs.topics.hooked, partition, hooked_record.taken_before(metadata), end
         )
-        if any(not probe_record.is_answer(record_headers(record)) for record in untaken):
+        routed = (record for record in untaken if record.key() != hooked_record.PAUSE_KEY)
+        if any(not probe_record.is_answer(record_headers(record)) for record in routed):
             return True
     return False
 

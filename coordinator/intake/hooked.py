@@ -12,7 +12,7 @@ from coordinator.intake.records import NO_ENVELOPE, Entry, checked_headers
 from coordinator.intake.sources import Effects, Source
 from coordinator.publishing.records import HookedMessage, Prepared
 from sluicemq.contracts import hooked_record, probe_record
-from sluicemq.contracts.hooked_record import HookedRecord, Notice
+from sluicemq.contracts.hooked_record import HookedRecord, Notice, Pause
 from sluicemq.contracts.link.port import Result
 from sluicemq.contracts.retained_record import RetainedRecord
 from sluicemq.contracts.routed_record import RULE_STRIDE, RULES, is_of_rule, partition_at_source
@@ -68,6 +68,8 @@ class HookedSource(Source):
     def read(self, record: Message) -> list[Entry]:
         offset = offset_of(record)
         try:
+            if record.key() == hooked_record.PAUSE_KEY and (pause := Pause(record.value() or b"")).ends:
+                return [Entry(offset, NO_ENVELOPE, pause)]
             headers = checked_headers(record)
             if probe_record.is_answer(headers):
                 return [Entry(offset, NO_ENVELOPE, b"")]

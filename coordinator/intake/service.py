@@ -18,7 +18,9 @@ from typing import override
 
 from coordinator.context import CoordinatorContext
 from coordinator.intake.commits import Commits
+from coordinator.intake.hooked import HookedSource
 from coordinator.intake.partition import IntakePartition
+from coordinator.intake.pauses import first_held
 from coordinator.intake.peers import Epochs, RemotePeers
 from coordinator.intake.reader import SourceReader
 from coordinator.intake.records import Entry
@@ -121,6 +123,7 @@ class Intake(GroupRole[IntakePartition]):
             if uplink in expiring or (uplink.state.lease_ms and not uplink.is_announced)
         ]
         decided = {source: Effects() for source in records if not isinstance(source, Uplink)}
+        self._hold_at_pauses(records, decided)
         for uplink in (*active, *due):
             if (effects := self._begin(uplink, expires=uplink in expiring)) is not None:
                 decided[uplink] = effects
@@ -170,6 +173,15 @@ class Intake(GroupRole[IntakePartition]):
                 deleted = deleted_unread(self._offsets, source.topic, source.partition, source.next_offset)
                 source.next_offset += deleted
                 self._context.counters.count_deleted(deleted)
+
+    def _hold_at_pauses(
+        self, records: Mapping[Source, list[Entry]], decided: Mapping[Source, Effects]
+    ) -> None:
+        for source in (source for source in decided if isinstance(source, HookedSource)):
+            if (index := first_held(records[source], self._context.kafka, self._topics)) is not None:
+                del records[source][index:]
+                decided[source].needs_commit = True  # the other partitions wait for its position
+                self._reader.pause(source, _RETRY)
 
     def _was_removed(self, node: str, partition: int) -> bool:
         """Whether `sluicemq nodes remove` has deleted an edge's record, so that its id now names a new edge."""

@@ -32,6 +32,8 @@ NOTICE_PREFIX = b"\0awaited\0"
 """Before the topic, in the key of a `Notice`."""
 AWAITED_SECONDS = 30.0
 """The longest that a notice makes reads wait. It outlasts a failover, but clients can subscribe without a router."""
+PAUSE_KEY = b"pause"
+"""The key of a `Pause`."""
 
 _SETTLED = "settled"
 _CERTIFICATE = re.compile(CERTIFICATE_PATTERN)
@@ -65,6 +67,15 @@ class Notice(NamedTuple):
         """Raises `RecordError`."""
         topic = h.text("(key)", key.removeprefix(NOTICE_PREFIX))
         return cls(topic, *decode_id(h.first(headers, h.ID)), h.first(headers, _SETTLED) is not None)
+
+
+class Pause(bytes):
+    """The value of the record that `sluicemq topics grow` appends to each partition of `tbmq.msg.hooked`."""
+
+    @property
+    def ends(self) -> tuple[int, ...]:
+        """By partition, where the router's earlier records end. Raises `RecordError`."""
+        return retained_record.decode_offsets(self)
 
 
 class HookedRecord(NamedTuple):

@@ -1,15 +1,22 @@
 """Scripts for the simulation alone, in which one request or component is late. Time is virtual."""
 
 import asyncio
+import time
 from concurrent.futures import Future
 
 import pytest
 from confluent_kafka import KafkaError
 
 from admin.stack.embedded import StackOptions
+from coordinator.intake.hooked import HookedSource
 from edge.client import ConnectionLostError
 from edge.mqtt.properties import Properties
+from sluicemq.contracts.partitioner import partition_of
+from tests.chaos.plan import MOVED
 from tests.live.peers import Peer, eventually, peer
+from tests.simulation.cluster import KAFKA
+from tests.simulation.growing import try_to_grow
+from tests.simulation.hooks import MOVE, hooks_file
 from tests.simulation.kafka.admin import AdminClient
 from tests.simulation.kafka.client import failure
 from tests.stacks import disposable_stack
@@ -65,3 +72,51 @@ async def test_a_late_deletion_spares_the_queue_of_an_application_that_has_retur
     await asyncio.sleep(IN_TRANSIT)
     async with peer(gw1, client_id="app1", **KEPT) as resumed:
         assert await resumed.payloads() == ["queued"]
+
+
+@pytest.fixture
+def hooked(tmp_path):
+    """A stack whose transformation removes `MOVED` from topics."""
+    (file := tmp_path / "hooks.toml").write_text(hooks_file(MOVE))
+    options = StackOptions(tmp_path, gateways=1, partitions=1, router_options=("--hooks", str(file)))
+    with disposable_stack(options) as stack:
+        yield stack
+
+
+async def test_what_hooks_have_moved_keeps_its_order_when_partitions_are_added(hooked, monkeypatch):
+    [gateway], cluster = hooked.mqtt, hooked.supervisor.cluster
+    node, router = cluster.components["gw1"], cluster.components["router"]
+    topics = [f"t{number}" for number in range(12)]
+
+    async def publish(payload):
+        async with peer(gateway) as publisher:
+            for topic in topics:
+                await publisher.publish(MOVED + topic, payload)
+
+    def start_late(source, *arguments):
+        """In the one partition that has the old messages."""
+        start(source, *arguments)
+        source.paused_until = time.monotonic() + 30 * (source.partition == partition_of(b"0", 4))
+
+    async with peer(gateway, client_id="watcher", **KEPT) as watcher:
+        await watcher.subscribe("+", qos=1)
+    router.process.freeze()
+    await publish("old")
+    node.restart_seconds = router.restart_seconds = None
+    node.process.kill()
+    router.process.resume()
+    await asyncio.sleep(20)
+    await asyncio.to_thread(router.process.router.store_position)
+    router.process.kill()
+    assert await asyncio.to_thread(try_to_grow, KAFKA, cluster.topics, 4)
+
+    start = HookedSource.__init__
+    monkeypatch.setattr(HookedSource, "__init__", start_late)
+    for component in (router, node):
+        cluster.launch(component.name)
+        await asyncio.to_thread(cluster.wait_ready, component.name)
+    await publish("new")
+    async with peer(gateway, client_id="watcher", **KEPT) as watcher:
+        came = await watcher.take(2 * len(topics))
+    for topic in topics:
+        assert [message.payload for message in came if message.topic == topic] == [b"old", b"new"]
