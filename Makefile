@@ -14,7 +14,7 @@ JARS := $(VENV)/.jars
 # Tests start hundreds of Python processes. Without cached bytecode, each one compiles the source again.
 unexport PYTHONDONTWRITEBYTECODE
 .DEFAULT_GOAL := help
-.PHONY: help venv check lint types audit constraints format test test-simulation test-integration test-system test-ci test-long test-hosts test-release simulate costs docs conformance screenshots demo bench chaos up cluster notebooks spark-wheel clean
+.PHONY: help venv check lint types audit constraints format test test-simulation test-integration test-system test-ci test-long test-hosts test-release simulate mutate costs docs conformance screenshots demo bench chaos up cluster notebooks spark-wheel clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -71,6 +71,9 @@ test-release: check test test-simulation test-integration test-system test-long 
 
 simulate: $(INSTALLED)-test ## Run the whole cluster in one process, under seeded faults
 	@$(BIN)/python -m tests.simulation $(SIMULATE_ARGS)
+
+mutate: $(INSTALLED)-test ## Break conditions of the delivery path, and check that seeds notice
+	@$(BIN)/python -m tests.simulation.mutation $(MUTATE_ARGS)
 
 costs: $(INSTALLED)-test ## Count the Kafka records, Kafka requests and store calls of each operation
 	@$(BIN)/python -m tests.simulation.costs $(COSTS_ARGS)
