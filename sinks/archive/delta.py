@@ -106,6 +106,7 @@ class DeltaArchive(Archive):
             .option("txnVersion", str(version))
             .save(self._location)
         )
+        self._folder.sync()  # Delta does not
 
     @override
     def expire(self, before_at: float) -> list[str]:
@@ -137,6 +138,7 @@ class DeltaArchive(Archive):
         # This commit carries no offsets: a concurrent append would make them stale.
         done = self._spark.sql(f"OPTIMIZE {self._table} WHERE {settled}").select("metrics.numFilesRemoved")
         row = done.first()
+        self._folder.sync()
         if self._vacuumed_at is None or time.monotonic() - self._vacuumed_at >= _VACUUM_SECONDS:
             self._vacuum(now)
         return int(row[0]) if row else 0

@@ -15,6 +15,9 @@ from urllib.parse import quote
 from py4j.protocol import Py4JJavaError  # type: ignore[import-untyped]
 from pyspark.sql import SparkSession
 
+_IF_ABSENT = "fs.option.create.conditional.overwrite"
+"""Hadoop's option for a write with `If-None-Match: *`."""
+
 
 class AlreadyExistsError(Exception):
     """The file already exists."""
@@ -57,16 +60,19 @@ class Folder:
 
     def list(self, path: str = "") -> Iterator[FoundFile]:
         """List files recursively, unordered; a missing path yields nothing."""
-        location = self._path(path)
         try:
-            found = self._files.listFiles(location, True)
-            while found.hasNext():
-                status = found.next()
-                relative = str(status.getPath().toString())[len(self._text) + 1 :]
-                yield FoundFile(relative, status.getLen(), status.getModificationTime())
+            # Not `listFiles`: it looks at each local file again, and fails if that has been deleted meanwhile.
+            statuses = self._files.listStatus(self._path(path))
         except Py4JJavaError as error:
-            if not _is(error, "FileNotFoundException"):
-                raise
+            if _is(error, "FileNotFoundException"):
+                return
+            raise
+        for status in statuses:
+            relative = str(status.getPath().toString())[len(self._text) + 1 :]
+            if status.isDirectory():
+                yield from self.list(relative)
+            else:
+                yield FoundFile(relative, status.getLen(), status.getModificationTime())
 
     def read(self, path: str) -> str | None:
         """A file's text; None if it does not exist."""
@@ -93,6 +99,9 @@ class Folder:
         if self._local is not None:
             _create_local(self._local / path, self._local / temporary, text)
             return
+        if self._files.hasPathCapability(self._root, _IF_ABSENT):
+            self._put_if_absent(path, text)
+            return
         stream = self._files.create(self._path(temporary), True)
         stream.write(bytearray(text.encode()))
         stream.close()
@@ -116,6 +125,14 @@ class Folder:
             _fsync(self._local / path)
         if not self._files.rename(self._path(path), target):
             raise OSError(f"{path} could not be moved to {to}")
+        if self._local is not None:
+            for parent in Path(to).parents:
+                _fsync(self._local / parent)
+
+    def sync(self) -> None:
+        """Sync what others have written here, if it is local."""
+        if self._local is not None:
+            os.sync()
 
     def delete(self, path: str) -> None:
         """Delete a file or directory tree, if it exists."""
@@ -137,6 +154,18 @@ class Folder:
     def url(self, path: str) -> str:
         """The absolute path as a percent-encoded URL."""
         return f"{self._url}/{quote(path, safe='/=')}"
+
+    def _put_if_absent(self, path: str, text: str) -> None:
+        """On S3 a rename is a check and then a copy, so only the store itself can decide between two writers."""
+        stream = self._files.createFile(self._path(path)).must(_IF_ABSENT, "true").build()
+        stream.write(bytearray(text.encode()))
+        try:
+            stream.close()
+        except Py4JJavaError as error:
+            if not _is(error, "RemoteFileChangedException"):
+                raise
+            if self.read(path) != text:  # otherwise the client has repeated a request that had succeeded
+                raise AlreadyExistsError(path) from None
 
     def _path(self, path: str) -> Any:
         # Built from parent and child, so that colons and spaces are not parsed as URI syntax.

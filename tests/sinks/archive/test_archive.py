@@ -280,6 +280,18 @@ def test_uncommitted_files_are_deleted(
     assert rows(ds.dataset(tmp_path, format="parquet", partitioning="hive")) == sorted(publishes.written)
 
 
+def test_a_listing_is_complete_while_other_files_are_deleted(spark: SparkSession, tmp_path: Path) -> None:
+    folder = Folder(spark, str(tmp_path))
+    for number in range(20):
+        folder.create(f"log/{number}.compact", "")
+    listing = folder.list("log")
+    first = next(listing).path
+    kept, *deleted = sorted({f"log/{number}.compact" for number in range(20)} - {first})
+    for path in deleted:
+        (tmp_path / path).unlink()
+    assert kept in {found.path for found in listing}
+
+
 @pytest.mark.long
 def test_a_conflicting_commit_is_rejected(spark: SparkSession, tmp_path: Path) -> None:
     _, commits = commits_of(spark, tmp_path)

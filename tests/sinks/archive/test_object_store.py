@@ -39,6 +39,28 @@ def numbers(**cluster):
     return sorted(row.data for row in mqtt.read(spark, schema="int", archive=place, **cluster).collect())
 print(json.dumps([compacted, numbers(), numbers(kafka=kafka, topic_prefix=prefix)]))
 """
+RACE = """
+import json, sys
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+import sluicemq.spark as mqtt
+from sinks.archive.folder import AlreadyExistsError, Folder
+
+spark = mqtt.session()
+folder = Folder(spark, "s3a://lake/race")
+def wins(number, job):
+    with suppress(AlreadyExistsError):
+        folder.create(f"log/{number}.compact", job)
+        return job
+with ThreadPoolExecutor(4) as pool:
+    winners = [list(filter(None, pool.map(wins, [number] * 4, "abcd"))) for number in range(10)]
+stored = [[folder.read(f"log/{number}.compact")] for number in range(10)]
+# Delta Lake chooses its conditional writes by itself.
+configuration = spark._jsparkSession.sessionState().newHadoopConf()
+stores = spark._jvm.org.apache.spark.sql.delta.storage.DelegatingLogStore(configuration)
+store = stores.getDelegate(folder._path("_delta_log"), configuration).logStoreImpl().getClass().getSimpleName()
+print(json.dumps([winners, stored, store]))
+"""
 
 
 @pytest.fixture(scope="module")
@@ -110,6 +132,16 @@ def test_an_archive_is_resumed_compacted_and_read(s3, publishes, form, tmp_path,
     output = run([sys.executable, "-c", READER, form, place, publishes.bootstrap, prefix], environment)
     compacted, archived, whole = json.loads(output.splitlines()[-1])
     assert (compacted > 0, archived, whole) == (True, list(range(200)), list(range(220)))
+
+
+def test_one_of_several_jobs_gets_a_commit(s3, tmp_path, monkeypatch):
+    monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
+    settings = s3 | {"spark.jars.packages": PACKAGE, **DELTA_SETTINGS}
+    output = run(
+        [sys.executable, "-c", RACE], submit_environment(tmp_path, "local[1]", delta_jars(), settings)
+    )
+    winners, stored, delta_store = json.loads(output.splitlines()[-1])
+    assert (winners, delta_store) == (stored, "S3LogStore")
 
 
 def run(command, environment):
