@@ -58,6 +58,8 @@ class Manifest(msgspec.Struct):
     """By mount point."""
     identity_revision: str | None = None
     """That of the identity database's rows; None in a backup of an earlier release."""
+    integration_positions: dict[str, str] = {}
+    """Those of the Kafka integrations, as JSON by name."""
 
 
 class _Checked(msgspec.Struct):

@@ -23,6 +23,7 @@ from sluicemq.identity.database import Database
 from sluicemq.identity.dump import dump_rows
 from sluicemq.kafka_io import KafkaConnection
 from sluicemq.kafka_io.clock_watch import ClockWatch
+from sluicemq.kafka_io.integration_positions import read_positions
 from sluicemq.kafka_io.record_limits import record_limit
 from sluicemq.kafka_io.settings_log import SettingsLog
 from sluicemq.stores.port import Store
@@ -72,6 +73,7 @@ def save(
         if database is not None:
             writer.write(folder.IDENTITY, (Row(*row) for row in dump_rows(database)))
         # In the order in which messages move, so that one which moves meanwhile is saved twice and not never.
+        positions = read_positions(kafka, topics) if topics.positions in logs.existing else {}
         is_forwarded = _await_edges(logs, settings, 0 if was_quiet else router_seconds, notify)
         wills = {} if was_quiet else read_wills(logs, epoch_ms())
         writer.write(folder.INBOX, logs.inbox())
@@ -102,6 +104,7 @@ def save(
             writer.files,
             settings.tenants.limits,
             IDENTITY.revision,
+            positions,
         )
         writer.finish(manifest)
         record_change(f"Saved a backup in {path.absolute()}", backup=manifest.id, parts=list(manifest.files))

@@ -15,6 +15,7 @@ from sluicemq.contracts.ordering import OrderingRules
 from sluicemq.identity.database import Database
 from sluicemq.identity.dump import is_unused
 from sluicemq.kafka_io.agreement import Agreement
+from sluicemq.kafka_io.integration_positions import write_positions
 from sluicemq.kafka_io.offsets import Offsets
 from sluicemq.kafka_io.record_limits import check_packet_limit
 from sluicemq.kafka_io.settings_log import SettingsLog
@@ -98,6 +99,7 @@ class Target:
             agreement.change(RecordedSetting(name, value, _AUTHOR))
         self._log.append(starmap(tenant_record.encode_limits, manifest.tenant_limits.items()))
         administration.create(wanted, replication, manifest.max_packet_size)
+        write_positions(self.kafka, topics, manifest.integration_positions)
         check_packet_limit(self.kafka, topics, manifest.max_packet_size)
         if self._log.rules != saved:
             notify(

@@ -45,7 +45,9 @@ def integrate(
     checkpoint: Annotated[
         Path | None,
         typer.Option(
-            metavar="FOLDER", help="Where that job keeps its position.", show_default="FILE.checkpoint"
+            metavar="FOLDER",
+            help="That job's folder for checkpoints and logs.",
+            show_default="FILE.checkpoint",
         ),
     ] = None,
     kafka: KafkaServers = None,

@@ -8,7 +8,7 @@ from pyspark.sql import SparkSession
 
 from sinks.batches import last_cause
 from sinks.errors import SinkError
-from sinks.integrations.positions import PositionFile
+from sinks.integrations.positions import StoredPosition
 from sinks.integrations.query import Context, Query
 from sluicemq.configuration.integrations.kafka import FromKafka, ToKafka
 from sluicemq.kafka_config.errors import KafkaIOError
@@ -36,12 +36,13 @@ class Integration:
         self.stats = IntegrationStats(name, table.kind, table.topic)
         self.has_begun = threading.Event()
         """Set when its start position is stored, or its first attempt has failed."""
-        self._position: PositionFile | None = None
         self._source: IntegrationTopic | None = None
         self._connections = {context.kafka}
         self._pauses = Backoff(1.0, _LONGEST_PAUSE_SECONDS)
         if isinstance(table, ToKafka):
             self._source = IntegrationTopic(context.kafka, context.topics.publishes)
+        read = self._source.name if self._source else table.topic
+        self._position = StoredPosition(context.kafka, context.topics, read, table.start, self.stats)
 
     def run(self, spark: SparkSession) -> None:
         """Start the query again after each failure."""
@@ -58,7 +59,7 @@ class Integration:
     def measure_backlog(self) -> None:
         """Keep the backlog current, also while `run` waits for the target."""
         while not self._stopping.wait(_WATCH_SECONDS):
-            if self._source and self._position and (offsets := self._position.current.offsets):
+            if self._source and (offsets := self._position.current.offsets):
                 try:
                     ends = self._source.ends()
                     self.stats.backlog = sum(
@@ -71,12 +72,10 @@ class Integration:
         table = self._table
         context = self._context
         # The position comes first, so that it stays where it is while anything else fails.
-        read = self._source.name if self._source else table.topic
-        position = self._position = self._position or PositionFile(
-            context.checkpoint, read, table.start, self.stats
-        )
+        position = self._position
+        position.load(context.checkpoint)
         if isinstance(table, ToKafka):
-            source = IntegrationTopic(context.kafka, read)
+            source = IntegrationTopic(context.kafka, context.topics.publishes)
             position.resume(source)
             self.has_begun.set()
             target = self._user_topic()

@@ -78,7 +78,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
         "--checkpoint",
         required=True,
         metavar="FOLDER",
-        help="a durable folder of the driver, for the positions",
+        help="a folder of the driver, for Spark's checkpoints",
     )
     parser.add_argument("--worker-id", metavar="ID", help="its name in the status (default: the host name)")
     add_kafka_options(parser)

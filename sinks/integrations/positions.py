@@ -1,10 +1,9 @@
-"""How far each integration has read: one file for each, in the checkpoint folder.
+"""How far each integration has read: one record for each, in the cluster's own Kafka.
 
 Spark's own checkpoint is disposable, as in the sinks. It is not synced to disk, cannot begin while its source is down,
 and does not notice that a topic was replaced.
 """
 
-import os
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -15,8 +14,12 @@ import filelock
 import msgspec
 
 from sinks.errors import SinkError
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.positions import LATEST
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_io import Kafka, KafkaException
+from sluicemq.kafka_io.integration_positions import read_positions, write_positions
 from sluicemq.kafka_io.integration_topic import IntegrationTopic
 from sluicemq.telemetry.integrations import IntegrationStats
 
@@ -27,7 +30,7 @@ _LOCK_SECONDS = 30.0  # a job outlives its killed JVM briefly
 
 @dataclass(frozen=True)
 class Position:
-    """The content of a file."""
+    """The value of a record."""
 
     topic: str
     at_ms: int
@@ -37,48 +40,57 @@ class Position:
     """The next one of each partition; empty until the topic has been reached."""
 
 
-class PositionFile:
-    """One integration's position in its source topic."""
+class StoredPosition:
+    """One integration's position in its source topic. Every method may raise `KafkaIOError`."""
 
-    def __init__(self, folder: Path, topic: str, start: str, stats: IntegrationStats) -> None:
-        """Read the file, or else store the present time. Raises `SinkError` or `OSError`."""
-        self._file = folder / f"{stats.name}.json"
+    def __init__(
+        self, kafka: Kafka, topics: KafkaTopics, topic: str, start: str, stats: IntegrationStats
+    ) -> None:
+        """`kafka` and `topics` are the cluster's own, and `topic` is the source."""
+        self._kafka = kafka
+        self._topics = topics
         self._start = start
         self._stats = stats
-        try:
-            stored = msgspec.json.decode(self._file.read_bytes(), type=Position)
-        except FileNotFoundError:
-            stored = None
-        except ValueError as error:
-            raise SinkError(
-                f"{self._file} is damaged ({error}): restore it, or delete it to start anew."
-            ) from None
-        self._is_new = False
-        if stored and stored.topic == topic:
-            self.current = stored
-            return
-        if stored:
-            stats.note(f"Its source was {stored.topic}; it now reads {topic} from the {start} record.")
         self._is_new = True
-        self.store(Position(topic, epoch_ms()))
+        self._is_loaded = False
+        self.current = Position(topic, epoch_ms())
+
+    def load(self, folder: Path) -> None:
+        """Read it once, or else store the time of the job's start. Raises `SinkError` or `OSError` too."""
+        if self._is_loaded:
+            return
+        name = self._stats.name
+        is_first_attempt = self._is_new
+        self._is_new = False
+        file = folder / f"{name}.json"  # where releases up to 0.6.0 kept the same JSON
+        if file.exists():
+            stored = _decode(file.read_bytes(), f"{file} is damaged: restore it, or delete it")
+        else:
+            with self._reaching_kafka():
+                text = read_positions(self._kafka, self._topics).get(name)
+            problem = f"Its position in {self._topics.positions} is damaged: rename the integration"
+            stored = _decode(text, problem) if text else None
+        topic = self.current.topic
+        if stored and stored.topic != topic:
+            self._stats.note(
+                f"Its source was {stored.topic}; it now reads {topic} from the {self._start} record."
+            )
+            stored = None
+        self.store(stored or self.current)
+        file.unlink(missing_ok=True)
+        self._is_new = is_first_attempt and stored is None
+        self._is_loaded = True
 
     def store(self, position: Position) -> None:
-        """Replace the file atomically and durably."""
-        temporary = self._file.with_suffix(".tmp")
-        with temporary.open("wb") as file:
-            file.write(msgspec.json.encode(position))
-            file.flush()
-            os.fsync(file.fileno())
-        temporary.replace(self._file)
-        folder = os.open(self._file.parent, os.O_RDONLY)
-        try:
-            os.fsync(folder)
-        finally:
-            os.close(folder)
+        """Replace it."""
+        with self._reaching_kafka():
+            write_positions(
+                self._kafka, self._topics, {self._stats.name: msgspec.json.encode(position).decode()}
+            )
         self.current = position
 
     def resume(self, source: IntegrationTopic) -> Position:
-        """Store and return offsets that the source has now, and report what it has lost. Raises `KafkaIOError`."""
+        """Store and return offsets that the source has now, and report what it has lost."""
         stored = self.current
         is_new = self._is_new
         self._is_new = False
@@ -112,6 +124,22 @@ class PositionFile:
                 )
         self.store(Position(source.name, stored.at_ms, topic_id, offsets))
         return self.current
+
+    @contextmanager
+    def _reaching_kafka(self) -> Iterator[None]:
+        try:
+            yield
+        except KafkaException as error:
+            raise KafkaNotReadyError(
+                f"Cannot reach its position in {self._topics.positions} at {self._kafka}: {error.args[0].str()}."
+            ) from None
+
+
+def _decode(text: str | bytes, problem: str) -> Position:
+    try:
+        return msgspec.json.decode(text, type=Position)
+    except ValueError as error:
+        raise SinkError(f"{problem} to start anew ({error}).") from None
 
 
 @contextmanager

@@ -14,7 +14,7 @@ from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 from pyspark.sql.streaming.query import StreamingQuery
 
 from sinks.errors import SinkError
-from sinks.integrations.positions import SCRATCH, PositionFile
+from sinks.integrations.positions import SCRATCH, StoredPosition
 from sinks.integrations.records import DIVERTED, RECORD, Limits, encode_for_inbox, encode_for_kafka
 from sinks.log import stream_log
 from sinks.running import SparkSettings
@@ -63,7 +63,7 @@ class Query:
         context: Context,
         table: ToKafka | FromKafka,
         target: IntegrationTopic,
-        position: PositionFile,
+        position: StoredPosition,
         stats: IntegrationStats,
     ) -> None:
         """Check the topics that it writes, and look up their limits. Raises `KafkaIOError`."""

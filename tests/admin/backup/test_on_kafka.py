@@ -18,6 +18,7 @@ from sluicemq.contracts.persisted_record import encode_key
 from sluicemq.contracts.tenant_record import TenantLimits
 from sluicemq.kafka_config.errors import SettingsConflictError
 from sluicemq.kafka_io.clients import new_producer
+from sluicemq.kafka_io.integration_positions import read_positions, write_positions
 from sluicemq.kafka_io.offsets import Offsets
 from sluicemq.kafka_io.settings_log import SettingsLog
 from tests.admin.cli.test_maintenance import published
@@ -232,7 +233,9 @@ def test_an_unusable_backup_is_rejected_before_anything_is_written(copying):
         copying.backup()
 
 
-async def test_a_tenants_limits_are_restored(copying):
+async def test_a_tenants_limits_and_an_integrations_position_are_restored(copying):
+    positions = {"commands": '{"topic":"t","at_ms":1}'}
+    await asyncio.to_thread(write_positions, copying.source.kafka, copying.source.topics, positions)
     where = f"--kafka {copying.source.kafka} --topic-prefix {copying.source.topics.prefix}"
     await asyncio.to_thread(
         copying.sluicemq.works, f"tenants limit acme --sessions 5 --publish-rate 9:1 {where}"
@@ -241,3 +244,4 @@ async def test_a_tenants_limits_are_restored(copying):
     assert (await asyncio.to_thread(copying.restore)).status == 0
     restored = await asyncio.to_thread(SettingsLog(copying.target.kafka, copying.target.topics).read)
     assert restored.tenants.limits == {"acme": TenantLimits(sessions=5, publish_rate="9:1")}
+    assert await asyncio.to_thread(read_positions, copying.target.kafka, copying.target.topics) == positions

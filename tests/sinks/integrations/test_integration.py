@@ -25,6 +25,8 @@ def test_it_is_retried_and_shown_without_the_password(tmp_path, monkeypatch, cap
     monkeypatch.setattr(stopping, "wait", wait)
     error = RuntimeError("Job aborted\nCaused by: bad entry hunter2")
     monkeypatch.setattr("sluicemq.kafka_io.integration_topic.Offsets", Mock(side_effect=error))
+    monkeypatch.setattr("sinks.integrations.positions.read_positions", lambda *_: {})
+    monkeypatch.setattr("sinks.integrations.positions.write_positions", Mock())
     table = FromKafka(topic="t", mqtt_topic="t", servers="far.invalid:1", kafka_config=config)
     integration = Integration(
         "in", table, Context(KafkaConnection("own.invalid:1"), KafkaTopics(), tmp_path), stopping
@@ -42,7 +44,7 @@ def test_a_check_that_fails_after_the_stop_leaves_it_stopped(tmp_path, monkeypat
     stopping, topic = threading.Event(), Mock()
     for name, fake in {
         "IntegrationTopic": lambda *_: topic,
-        "PositionFile": Mock(),
+        "StoredPosition": Mock(),
         "Query": MagicMock(),
         "_WATCH_SECONDS": 0,
     }.items():

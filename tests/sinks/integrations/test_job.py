@@ -1,6 +1,7 @@
 """The job as a process between two real Kafka clusters, and the check of its topics."""
 
 import os
+import shutil
 import signal
 import time
 from collections import defaultdict
@@ -90,7 +91,8 @@ class Scenario:
 
     @contextmanager
     def job(self):
-        arguments = ["--file=i.toml", "--checkpoint=my positions", f"--kafka={self.own.bootstrap}"]
+        shutil.rmtree(self.folder / "my checkpoints", ignore_errors=True)  # as on another machine
+        arguments = ["--file=i.toml", "--checkpoint=my checkpoints", f"--kafka={self.own.bootstrap}"]
         arguments.append(f"--topic-prefix={self.own.topics.prefix}")
         with sink_process("sinks.integrations.job", arguments, self.folder, {}) as process:
             assert any(line.startswith(STARTED) for line in process.stdout), self.log()
