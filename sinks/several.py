@@ -16,6 +16,7 @@ from sinks.messages import job as messages
 from sinks.running import RETRY_SECONDS, Sink, run_sinks
 from sinks.without_pandas import hide_pandas
 from sluicemq.configuration.arguments import parse_configured
+from sluicemq.contracts.cluster_settings import store_url
 from sluicemq.formats.archive import ArchiveFormat
 from sluicemq.kafka_io.arguments import parsed_kafka
 from sluicemq.telemetry.settings import TelemetrySettings, parsed_telemetry
@@ -54,7 +55,7 @@ def parse_arguments(
     if given.kafka_config:
         shared += ["--kafka-config", given.kafka_config]
     sinks = []
-    if given.store:
+    if store_url(given.store):
         sinks.append(persisted.persisted_sink(persisted.parse_arguments([*shared, "--store", given.store])))
     if given.archive:
         location = ["--archive", given.archive, "--format", given.archive_format]

@@ -18,6 +18,7 @@ from admin.cli.kafka_options import (
 )
 from admin.cli.telemetry import ListenMetrics, LogFormatName, LogLevelName, read_telemetry
 from admin.errors import AdminError, UsageError, reported_as
+from sluicemq.contracts.cluster_settings import store_url
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.telemetry.addresses import ADMIN_ADDRESS, http_url
 lazy from admin.clients.administered import AdministeredClients, open_clients
@@ -59,6 +60,7 @@ def administration(
         str | None,
         typer.Option(
             envvar="SLUICEMQ_STORE",
+            callback=store_url,
             help="URL of the session store, the same as its sink's.",
             show_default="none: queued-message counts are unavailable",
         ),

@@ -22,6 +22,7 @@ from admin.cli.kafka_options import (
 )
 from admin.errors import AdminError, UsageError
 from admin.topic_audit import DEFAULT_PARTITIONS
+from sluicemq.contracts.cluster_settings import store_url
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 lazy from admin.backup import folder, restoring, saving
 lazy from admin.backup.folder import Manifest
@@ -39,7 +40,13 @@ lazy from sluicemq.stores.sql_engine import lacks_table
 Folder = Annotated[Path, typer.Argument(metavar="DIR", help="The backup's folder.", show_default=False)]
 StoreUrl = Annotated[
     str | None,
-    typer.Option("--store", envvar="SLUICEMQ_STORE", help="URL of the session store.", show_default=False),
+    typer.Option(
+        "--store",
+        envvar="SLUICEMQ_STORE",
+        callback=store_url,
+        help="URL of the session store.",
+        show_default=False,
+    ),
 ]
 
 

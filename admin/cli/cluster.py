@@ -19,7 +19,7 @@ from admin.cli.kafka_options import (
 )
 from admin.cli.upgrade import upgrade
 from admin.errors import AdminError, UsageError
-from sluicemq.contracts.cluster_settings import BINDING, MAY_DIFFER, SAME, STORE, RecordedSetting
+from sluicemq.contracts.cluster_settings import BINDING, MAY_DIFFER, SAME, STORE, RecordedSetting, store_url
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 lazy from admin.clients import outcomes
 lazy from admin.cluster.differences import listed, running_values
@@ -152,7 +152,7 @@ def _wanted(name: str, value: str | None, prefix: str) -> RecordedSetting:
             raise UsageError(f"{name} is not configured here: give its new value, or '' for none.")
     if name != STORE:
         return RecordedSetting(name, parse_client_type(name, value), _AUTHOR)
-    if value == "":
+    if store_url(str(value)) is None:
         return RecordedSetting(name, "", _AUTHOR)
     try:
         with closing(open_store(str(value), prefix=prefix)) as opened:

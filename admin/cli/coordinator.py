@@ -1,7 +1,7 @@
 """`sluicemq coordinator`: the cluster's services, without MQTT listeners."""
 
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix
-from admin.cli.node_options import NodeId, node_flags
+from admin.cli.node_options import NodeId, node_flags, require_store
 from admin.cli.telemetry import ListenMetrics, LogFormatName, LogLevelName, read_telemetry
 from admin.errors import AdminError, UsageError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
@@ -30,6 +30,7 @@ def coordinator(
     """
     telemetry = read_telemetry(listen_metrics, log_format, log_level)
     config = CoordinatorConfig.load(**node_flags(node, kafka, kafka_config, topic_prefix, telemetry))
+    require_store()
     configure_logs(telemetry.log_format, telemetry.log_level, part="coordinator", node=config.node)
     try:
         run(config)

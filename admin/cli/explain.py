@@ -12,6 +12,7 @@ from admin.cli.cells import plain
 from admin.cli.console import out
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, cluster_connection, topic_names
 from admin.errors import AdminError, UsageError, reported_as
+from sluicemq.contracts.cluster_settings import store_url
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 lazy from admin.clients.errors import ClusterError
 lazy from admin.clients.queued import QueuedMessages
@@ -42,6 +43,7 @@ def explain(
         str | None,
         typer.Option(
             envvar="SLUICEMQ_STORE",
+            callback=store_url,
             help="URL of the session store, to count the client's queue.",
             show_default="none: a full queue is recognized by its drops",
         ),

@@ -6,10 +6,11 @@ from typing import Annotated, Literal
 import typer
 
 from admin.cli.addresses import parse_address
-from admin.cli.kafka_options import KafkaConfig, KafkaServers
-from admin.cli.node_options import NodeId, node_flags
+from admin.cli.kafka_options import KafkaConfig, KafkaServers, topic_overrides
+from admin.cli.node_options import NodeId, node_flags, require_store
 from admin.cli.telemetry import ListenMetrics, LogFormatName, LogLevelName, read_telemetry
 from admin.errors import AdminError, UsageError
+from sluicemq.contracts.topic_overrides import RETENTION
 lazy from admin.node.server import run
 lazy from coordinator.errors import CoordinatorError
 lazy from edge.gateway.errors import GatewayError
@@ -20,6 +21,9 @@ lazy from sluicemq.stores import StoreError
 lazy from sluicemq.telemetry.logs import configure_logs
 
 log = logging.getLogger(__name__)
+
+_LEASE_SHARE = 0.9
+"""Of the downlinks' retention. The rest is for an edge that has returned to begin reading."""
 
 
 def gateway(
@@ -95,14 +99,32 @@ def gateway(
             given[f"{kind}_host"], given[f"{kind}_port"] = parse_address(address)
             given[f"{kind}_enabled"] = True
     config = GatewayConfig.load(**given)
+    if role != "edge":
+        require_store()
     configure_logs(telemetry.log_format, telemetry.log_level, part="gateway", node=config.node)
     if ignored := config.ignored_settings:
         log.warning("An edge ignores these settings; set them on the coordinators: %s", ", ".join(ignored))
     try:
         config.load_certificates()  # Fail before waiting for Kafka or a coordinator.
-        run(config)
+        run(_with_covered_lease(config))
     except (CoordinatorError, GatewayError, KafkaIOError, StoreError, IdentityError) as error:
         raise AdminError(f"The gateway cannot run: {error}") from error
     except OSError as error:
         where = error.filename or f"{config.host}:{config.port}"
         raise UsageError(f"Cannot listen on {where} ({error.strerror}): give another address.") from error
+
+
+def _with_covered_lease(config: GatewayConfig) -> GatewayConfig:
+    """While an edge has its lease, its clients count as connected, so Kafka must still have what waits for them."""
+    downlinks = map(topic_overrides(None).apply, config.topics.of_edge(config.node))
+    retentions = [topic.config.get(RETENTION, "") for topic in downlinks]
+    covered = [_LEASE_SHARE * int(retention) / 1_000 for retention in retentions if retention.isdecimal()]
+    lease = max(1.0, min([config.lease, *covered]))
+    if config.role != "edge" or lease == config.lease:
+        return config
+    log.warning(
+        "The lease is %g s instead of %g, because Kafka keeps this edge's topics no longer",
+        lease,
+        config.lease,
+    )
+    return config.model_copy(update={"lease": lease})

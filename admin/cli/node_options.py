@@ -6,6 +6,9 @@ from typing import Annotated, Any
 import typer
 
 from admin.cli.kafka_options import load_connection, topic_overrides
+from admin.errors import UsageError
+from sluicemq.contracts.cluster_settings import NO_STORE, STORE
+lazy from sluicemq.configuration.startup import configured_text
 lazy from sluicemq.telemetry.settings import TelemetrySettings
 
 NodeId = Annotated[
@@ -14,6 +17,15 @@ NodeId = Annotated[
         envvar="TB_SERVICE_ID", help="This node's id: unique in the cluster, stable across restarts."
     ),
 ]
+
+
+def require_store() -> None:
+    """An MQTT 3 client cannot be told that its session is not kept, so only the operator may decide that."""
+    if configured_text(STORE) is None:
+        raise UsageError(
+            f"There is no session store, so nothing could be queued for offline clients: set {STORE} to its URL,"
+            f" or to {NO_STORE} to end every session with its connection."
+        )
 
 
 def node_flags(

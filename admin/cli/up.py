@@ -30,6 +30,7 @@ from admin.cli.kafka_options import (
 from admin.cli.ordering_option import OrderingRule, ordering_rules
 from admin.errors import PartError, UsageError
 from admin.stack.kafka import HEAP_MIB
+from sluicemq.contracts.cluster_settings import NO_STORE, store_url
 from sluicemq.formats.archive import ArchiveFormat
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.telemetry.disk_reserve import RESERVE_MIB, RESERVE_VARIABLE
@@ -95,7 +96,8 @@ def up(
         str | None,
         typer.Option(
             envvar="SLUICEMQ_STORE",
-            help="Redis, SQLite or PostgreSQL URL of the session store, which queues messages for offline clients.",
+            help="Redis, SQLite or PostgreSQL URL of the session store, which queues messages for offline clients;"
+            " or `none`.",
             show_default="an embedded Valkey server",
         ),
     ] = None,
@@ -251,7 +253,8 @@ def up(
         kafka_heap,
         partitions,
         batch_seconds,
-        store=store,
+        persistence=store != NO_STORE,
+        store=store_url(store),
         archive=archive,
         archive_format=archive_format,
         archive_filters=_topic_filters(archive_topic_filter, "--archive-topic-filter"),

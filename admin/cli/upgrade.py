@@ -8,6 +8,7 @@ import typer
 from admin.cli.console import notify, out
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
 from admin.errors import UsageError
+from sluicemq.contracts.cluster_settings import store_url
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 lazy from admin.upgrade.context import Cluster, Stores
 lazy from admin.upgrade.upgrading import upgrade_cluster, upgrade_stores
@@ -21,7 +22,9 @@ def upgrade(
     topic_prefix: TopicPrefix = DEFAULT_PREFIX,
     store: Annotated[
         str | None,
-        typer.Option(envvar="SLUICEMQ_STORE", help="URL of the session store.", show_default=False),
+        typer.Option(
+            envvar="SLUICEMQ_STORE", callback=store_url, help="URL of the session store.", show_default=False
+        ),
     ] = None,
     database: Annotated[
         str | None,

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from admin.errors import UsageError
 from admin.stack.ports import free_ports, require_free
 from admin.stack.supervisor import Part
+from sluicemq.contracts.cluster_settings import NO_STORE
 
 LISTENING = "LISTENING"
 """Printed, followed by JSON, when a gateway accepts clients."""
@@ -65,7 +66,7 @@ def coordinator_part(
 def _environment(store: str | None, settings: Mapping[str, str] | None) -> dict[str, str]:
     environment = {
         "PYTHONUNBUFFERED": "1",
-        "SLUICEMQ_STORE": "",  # masks an inherited store
+        "SLUICEMQ_STORE": NO_STORE,  # masks an inherited store
         **(settings or {}),
     }
     if store is not None:  # not on the command line, which everybody on the machine can read

@@ -6,6 +6,7 @@ from pydantic import field_validator
 
 from sluicemq.configuration.sections.node import CoordinatorSection, NodeSection
 from sluicemq.configuration.sections.shared import SharedSection
+from sluicemq.contracts.cluster_settings import store_url
 from sluicemq.contracts.kafka_topics import KafkaTopics, parse_topic_properties, validate_node
 from sluicemq.contracts.share_strategies import Strategies, parse_strategies, parse_strategy
 
@@ -20,6 +21,11 @@ class NodeSettings(SharedSection, NodeSection, CoordinatorSection):
     def _check_node(cls, node: str) -> str:
         validate_node(node)
         return node
+
+    @field_validator("store")
+    @classmethod
+    def _read_store(cls, setting: str | None) -> str | None:
+        return store_url(setting)
 
     @field_validator("application_topic_properties")
     @classmethod

@@ -17,6 +17,8 @@ from sluicemq.formats.errors import RecordError
 KEY_PREFIX = b"setting/"
 STORE = "SLUICEMQ_STORE"
 """Its value is the id that the store holds; empty for a cluster without a store."""
+NO_STORE = "none"
+"""What an operator writes in place of a store's URL, to run without one."""
 APPLICATION_CLIENTS = "SLUICEMQ_APPLICATION_CLIENTS"
 ID_VALIDATION = "TB_APP_PERSISTED_MSG_CLIENT_ID_VALIDATION"
 BINDING = (STORE, APPLICATION_CLIENTS, ID_VALIDATION)
@@ -30,6 +32,11 @@ MAY_DIFFER, SAME = "may-differ", "same"
 """The values of any other recorded setting: whether a difference between nodes is intended."""
 
 _LONGEST = 120  # characters of a value in a status report or a message
+
+
+def store_url(setting: str | None) -> str | None:
+    """The URL in a value of `SLUICEMQ_STORE`, if it has one."""
+    return None if setting in ("", NO_STORE) else setting
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,7 +16,8 @@ class EdgeSection(Section):
     role: Literal["combined", "edge"] = "combined"
     """`combined` runs a coordinator in the same process; `edge` only terminates MQTT."""
     lease: Annotated[float, Field(ge=1, le=86_400), Env("SLUICEMQ_LEASE_SEC")] = 60.0
-    """Seconds that an edge may be unreachable before its clients count as disconnected; 1 to 86400."""
+    """Seconds that an edge may be unreachable before its clients count as disconnected; 1 to 86400. It is capped at
+    nine tenths of its topics' retention, by default at 3240."""
     drain_seconds: Annotated[float, Field(ge=0), Env("SLUICEMQ_DRAIN_SEC")] = 0.0
     """Seconds over which a gateway disconnects its clients after SIGTERM; 0 disconnects all at once."""
     spool: OptionalPath = None

@@ -61,6 +61,7 @@ def test_gateway_uses_the_listen_options(sluicemq, monkeypatch: pytest.MonkeyPat
     given: list[GatewayConfig] = []
     monkeypatch.setattr("admin.cli.gateway.run", given.append)
     monkeypatch.setenv("LISTENER_TCP_ENABLED", "false")
+    monkeypatch.setenv("SLUICEMQ_STORE", "none")
     gateway = "gateway --node gw1 --kafka 127.0.0.1:1"
     monkeypatch.setattr("edge.gateway.settings.config.GatewayConfig.load_certificates", lambda _: {})
     sluicemq.works(f"{gateway} --listen-tls 127.0.0.2:1 --listen-wss [::1]:2")
@@ -74,6 +75,7 @@ def test_gateway_uses_the_listen_options(sluicemq, monkeypatch: pytest.MonkeyPat
 
 def test_gateway_without_a_certificate_fails_before_contacting_kafka(sluicemq, monkeypatch, tmp_path) -> None:
     gateway = "gateway --node gw1 --kafka 127.0.0.1:1 --listen-tls 127.0.0.1:0"
+    monkeypatch.setenv("SLUICEMQ_STORE", "none")
     assert "name its file in LISTENER_SSL_PEM_CERT" in sluicemq.fails(gateway, status=1)
     monkeypatch.setenv("LISTENER_SSL_PEM_CERT", str(tmp_path / "missing.pem"))
     assert f"{tmp_path}/missing.pem cannot be read (No such file" in sluicemq.fails(gateway, status=1)

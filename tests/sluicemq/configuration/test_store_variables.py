@@ -45,6 +45,24 @@ def test_the_variable_overrides_the_file(sluicemq, monkeypatch, toml):
     assert {row["value"] for row in rows if row["key"] == "store"} == {"redis://:***@127.0.0.1:1"}
 
 
+@pytest.mark.integration
+def test_every_command_understands_none(sluicemq, monkeypatch):
+    monkeypatch.setenv("SLUICEMQ_STORE", "none")
+    for line, (target, store_of) in COMMANDS.items():
+        started = Mock(side_effect=AdminError("recorded"))
+        monkeypatch.setattr(target, started)
+        sluicemq.fails(line, status=1)
+        assert store_of(*started.call_args.args) is None, line
+    assert not started.call_args.args[0].persistence
+
+
+@pytest.mark.parametrize("command", ["gateway", "coordinator"])
+def test_a_node_with_sessions_needs_a_store_or_the_word_none(sluicemq, monkeypatch, command):
+    monkeypatch.setattr(f"admin.cli.{command}.run", Mock())
+    monkeypatch.setenv("SLUICEMQ_STORE", "")
+    assert "set SLUICEMQ_STORE" in sluicemq.fails(f"{command} --node n {KAFKA}", status=2)
+
+
 @pytest.mark.parametrize("name", ["SLUICEMQ_PERSISTENCE_STORE", "SLUICEMQ_SESSION_STORE"])
 def test_a_longer_name_is_not_ignored_silently(monkeypatch, name):
     monkeypatch.setenv(name, URL)
