@@ -20,6 +20,7 @@ from sluicemq.contracts.record_sizes import (
     required_record_bytes,
     sized_for,
 )
+from sluicemq.contracts.syncing import FLUSH, SYNCED, VOLATILE
 from sluicemq.contracts.topic_overrides import RETENTION, SEGMENT_AGE, TopicOverrides
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
@@ -31,7 +32,9 @@ if TYPE_CHECKING:  # a dataclass would resolve a lazy import, and load a Kafka c
 DEFAULT_PARTITIONS = 4
 """Partitions of `tbmq.msg.all` in a new cluster."""
 REPLICATION = "replication factor"
-ADVISORY = frozenset({"segment.bytes", SEGMENT_AGE, REPLICATION, MIN_IN_SYNC, UNCLEAN_ELECTION, COMPRESSION})
+ADVISORY = frozenset(
+    {"segment.bytes", SEGMENT_AGE, REPLICATION, MIN_IN_SYNC, UNCLEAN_ELECTION, COMPRESSION, FLUSH}
+)
 
 
 def is_advisory(difference: Difference) -> bool:
@@ -147,6 +150,8 @@ class TopicAudit:
         # With fewer, one lost disk loses acknowledged records; with all, one stopped broker blocks writes.
         if replicas >= SAFE_REPLICATION and not SAFE_IN_SYNC <= in_sync < replicas:
             needed[MIN_IN_SYNC] = str(SAFE_IN_SYNC if in_sync < SAFE_IN_SYNC else replicas - 1)
+        if replicas == 1 and state.effective.get(FLUSH, SYNCED) not in (SYNCED, VOLATILE):
+            needed[FLUSH] = SYNCED
         return needed
 
     def warnings(self, brokers: int, auto_creates: bool) -> Iterator[str]:

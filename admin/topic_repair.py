@@ -11,6 +11,7 @@ from admin.kafka_topics import Difference
 from admin.topic_audit import REPLICATION, TopicAudit, is_marker_retention
 from sluicemq.contracts.kafka_topics import COMPRESSION, MIN_IN_SYNC, KafkaTopics
 from sluicemq.contracts.record_sizes import RECORD_LIMIT, SEGMENT_LIMIT, required_record_bytes
+from sluicemq.contracts.syncing import FLUSH, SYNCED
 from sluicemq.contracts.topic_overrides import RETENTION, SEGMENT_AGE
 from sluicemq.kafka_io.admin.topic_admin import Assignments, Broker, TopicAdmin
 
@@ -46,7 +47,7 @@ def is_harmless(audit: TopicAudit, difference: Difference) -> bool:
     """Whether a change needs no decision: it deletes no message, and replaces nothing that an operator has chosen."""
     topic = difference.topic
     setting = difference.setting
-    if is_marker_retention(topic, setting):
+    if is_marker_retention(topic, setting) or (setting, difference.wanted) == (FLUSH, SYNCED):
         return True
     if setting in (COMPRESSION, SEGMENT_AGE):
         return setting not in audit.found[topic].config

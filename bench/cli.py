@@ -1,5 +1,6 @@
 """`python -m bench`: run the benches, show each table as it comes, and write the files."""
 
+import os
 import shutil
 import sys
 import tempfile
@@ -7,6 +8,7 @@ import time
 from contextlib import closing
 from pathlib import Path
 from typing import Annotated, Any
+from unittest.mock import patch
 
 import typer
 from rich.console import Console
@@ -21,6 +23,7 @@ from bench.load.process import LoadError
 from bench.report.files import machine, write_files, write_json
 from bench.report.tables import terminal_table
 from bench.up import python_of
+from sluicemq.contracts.syncing import FSYNC_VARIABLE
 
 app = typer.Typer(add_completion=False)
 _FLEET = FleetOptions()
@@ -66,6 +69,9 @@ def bench(
             help="Add a checkout of another commit to `delivered-everyday` and `fleet`.", resolve_path=True
         ),
     ] = None,
+    fsync: Annotated[
+        bool, typer.Option("--fsync", help="Sync to disk, as SluiceMQ does by default. The peers do not.")
+    ] = False,
     quick: Annotated[bool, typer.Option("--quick", help="Smoke test at a tenth of the size.")] = False,
     out: Annotated[Path, typer.Option(help="Folder for JSON and plots.")] = Path("bench/results"),
     list_names: Annotated[bool, typer.Option("--list", help="List the benches and exit.")] = False,
@@ -117,7 +123,7 @@ def bench(
             has_hivemq=hivemq,
             baseline=baseline,
         )
-        with closing(environment):
+        with patch.dict(os.environ, {FSYNC_VARIABLE: str(fsync)}), closing(environment):
             failed = _run_benches(environment, [name for name in BENCHES if name in wanted])
     if failed:
         raise typer.Exit(1)

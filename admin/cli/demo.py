@@ -26,6 +26,7 @@ lazy from admin.demo.report import closing_line, closing_table, latency_table, p
 lazy from admin.demo.roaming import Stage
 lazy from admin.demo.topics import random_prefix, temporary_topics
 lazy from admin.stack.embedded import Stack, StackOptions, embedded_stack
+lazy from sluicemq.contracts.topic_overrides import TopicOverrides
 lazy from sluicemq.formats.message_topics import DEFAULT_PREFIX
 
 _DEVICE, _APPLICATION = "roaming", "application"
@@ -59,6 +60,8 @@ def demo(
     overrides = topic_overrides(topic_config)
     prefix = topic_names(random_prefix(topic_prefix)).prefix
     connection = existing_cluster(kafka, kafka_config)
+    if connection:  # A trial must not change the settings of that broker's internal topics.
+        overrides = TopicOverrides.unsynced() + overrides
     readings = first_readings(messages)  # Before anything starts: the demo extra may be missing.
     for number in (signal.SIGTERM, signal.SIGHUP):  # Clean up as after Ctrl-C.
         signal.signal(number, signal.default_int_handler)

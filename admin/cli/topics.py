@@ -26,6 +26,7 @@ from admin.errors import AdminError, UsageError, reported_as
 from admin.topic_audit import DEFAULT_PARTITIONS, TopicAudit, is_advisory, shared_topics
 from sluicemq.formats.message_topics import DEFAULT_PREFIX, LARGEST_PACKET_BYTES, MAX_PACKET_BYTES
 lazy from admin.formatting import counted
+lazy from admin.internal_topics import internal_differences, sync_internal_topics
 lazy from admin.kafka_errors import admin_errors
 lazy from admin.kafka_requirements import (
     access_warnings,
@@ -153,6 +154,7 @@ def create(
         finally:
             if created:
                 record_change(f"Created {counted(len(created), 'Kafka topic')}", topics=created)
+        sync_internal_topics(administration, names, notify)
         notify(*([f"Created {name}" for name in created] or ["All topics already exist."]))
         notify(_rules_line(administration, names), *_version_warnings(administration, names))
         differences = _audit(administration, names, replication_factor, max_packet_size).differences(topics)
@@ -204,7 +206,8 @@ def check(
         planned = [administration.overrides.apply(sized_for(topic, audit.packet_bytes)) for topic in topics]
         problems = [*cluster_problems(admin, names, planned), *group_problems(admin.connection, names)]
         warnings = [f"Warning: {text}" for text in (*version_warnings(admin), *access_warnings(admin, names))]
-    if differences := audit.differences(topics):
+        differences = audit.differences(topics) + internal_differences(administration, audit.replication)
+    if differences:
         _print(differences)
         notify(*_remedies(names, differences))
     notify(*warnings, *(problems or ["The cluster meets SluiceMQ's requirements."]))
@@ -237,6 +240,7 @@ def repair(
             for difference in audit.differences(shared_topics(names, audit.found))
         }
         changes = [obstacle for obstacle, reason in obstacles.items() if reason is None]
+        changes += internal_differences(administration, audit.replication)
         replicas = plan_replicas(audit, administration.admin.brokers())
         if changes:
             _print(changes)

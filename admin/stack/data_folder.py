@@ -27,6 +27,7 @@ from pathlib import Path
 
 lazy import filelock
 
+from admin.durable_files import sync_folder, write_durably
 from admin.errors import AdminError, UsageError
 from sluicemq.contracts.cluster_version import VERSION
 
@@ -118,11 +119,12 @@ class DataFolder:
     def note_current(self) -> None:
         """Call it for a new folder, and once all that it holds has been upgraded."""
         if not self.is_current:
-            self.version.write_text(str(VERSION))
+            sync_folder(self.path)  # the stores sync their upgraded data only later
+            write_durably(self.version, str(VERSION))
 
     def bind(self, cluster_id: str | None, prefix: str) -> None:
         """Write `binding`. The id is None for the embedded broker."""
-        self.binding.write_text(json.dumps({"cluster_id": cluster_id, "topic_prefix": prefix}))
+        write_durably(self.binding, json.dumps({"cluster_id": cluster_id, "topic_prefix": prefix}))
 
 
 @contextmanager

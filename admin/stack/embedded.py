@@ -373,6 +373,9 @@ def _kafka(options: StackOptions, data: DataFolder) -> tuple[KafkaBroker | None,
     topics = KafkaTopics(options.topic_prefix)
     with admin_errors():
         overrides = options.topic_overrides or configured_overrides()
+    if options.kafka is None:
+        nodes = node_ids("gw", options.gateways) + node_ids("edge", options.edges)
+        overrides = TopicOverrides.beside_broker(nodes) + overrides
 
     def reached_by(connection: KafkaConnection) -> StackKafka:
         is_embedded = options.kafka is None

@@ -21,6 +21,7 @@ from pathlib import Path
 
 lazy import filelock
 
+from admin.durable_files import sync_folder
 from admin.errors import AdminError, UsageError, exit_status_of
 from admin.stack.java import find_java
 from sluicemq.configuration.cache_folder import home
@@ -165,6 +166,7 @@ def _fetch(description: str, confs: Sequence[str], directory: Path) -> None:
         for _ in range(ATTEMPTS):
             done = subprocess.run(command, capture_output=True, text=True)
             if done.returncode == 0 and all(any((target / conf).glob("*.jar")) for conf in confs):
+                sync_folder(target)
                 target.rename(directory)
                 return
             shutil.rmtree(target, ignore_errors=True)

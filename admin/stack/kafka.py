@@ -1,6 +1,7 @@
 """The embedded Kafka: one broker in KRaft mode, in one small JVM, on the loopback address.
 
-Its data survives restarts, including `kill -9` and a change of ports.
+Its data survives restarts, including `kill -9` and a change of ports. What a power cut
+must not lose is synced by the settings of its topics (`sluicemq.contracts.syncing`).
 """
 
 import base64
@@ -11,6 +12,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from admin.durable_files import sync_folder
 from admin.errors import PartError
 from admin.stack.class_sharing import read_archive, use_archive
 from admin.stack.jars import broker_jars
@@ -115,6 +117,7 @@ class KafkaBroker:
         formatted = self.data / "formatted"
         if not formatted.exists() and self.zookeeper is None:
             self._format()
+            sync_folder(self.data)  # Kafka does not sync its bootstrap.checkpoint
             formatted.touch()
         command = broker_command(self._properties, self.heap_mib)
         return Part("kafka", command, milestones=(STARTED,), stop_timeout=stop_timeout)

@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 
 from admin.errors import AdminError, UsageError
+from admin.internal_topics import sync_internal_topics
 from admin.kafka_errors import admin_errors
 from admin.kafka_topics import Difference, topic_administration
 from admin.stack.data_folder import DataFolder
@@ -101,10 +102,11 @@ class StackKafka:
             wanted += [topic for node in edges for topic in self.topics.of_edge(node)]
             establish_rules(administration, self.topics, self.ordering_rules)
             administration.create(wanted, packet_bytes=self.max_packet_size)
+            sync_internal_topics(administration, self.topics, on_event, is_own_broker=self.is_embedded)
             audit = TopicAudit(self.topics, found, self.overrides, max_packet_size=self.max_packet_size)
             differences = audit.differences(topic for topic in wanted if topic.name in found)
             if self.is_embedded:
-                # Nobody else administers this broker, so its size limits are brought up to date here.
+                # Nobody else administers this broker, so its size limits and syncing are brought up to date here.
                 changes = [difference for difference in differences if _is_automatic(audit, difference)]
                 apply_settings(admin, changes)
                 for effect in retention_effects(self.topics, changes):

@@ -7,6 +7,7 @@ writes reach the OS before the reply; a machine crash may lose the last second. 
 latency to each transaction.
 """
 
+import os
 from dataclasses import dataclass
 from importlib.util import find_spec
 from pathlib import Path
@@ -20,6 +21,7 @@ STARTED = "Ready to accept connections"
 SECONDS_TO_START = 60.0
 """A start takes milliseconds, plus the time to load the append-only file."""
 
+_BLOCK_BYTES = 1 << 16
 _LOG_STAMP = r"\d+:[A-Z] \d+ \w+ \d+ [\d:.]+ [.*#-] "
 """The prefix of its log lines: process, role, date, time and level."""
 
@@ -45,6 +47,8 @@ class ValkeyServer:
         """
         program = server_program()
         self.data.mkdir(parents=True, exist_ok=True)
+        for file in self.data.glob("appendonlydir/*.incr.aof"):
+            _cut_off_zeros(file)
         options = {
             "bind": LOOPBACK,
             "port": str(self.port),
@@ -64,6 +68,18 @@ class ValkeyServer:
         for name, value in options.items():
             command += [f"--{name}", value]
         return Part("valkey", command, milestones=(STARTED,), stamp=_LOG_STAMP)
+
+
+def _cut_off_zeros(path: Path) -> None:
+    """A power cut can leave a file's length without its last data. Valkey accepts a cut command, but no zeros."""
+    with path.open("r+b") as file:
+        end = file.seek(0, os.SEEK_END)
+        while end > 0:
+            start = file.seek(max(0, end - _BLOCK_BYTES))
+            end = start + len(file.read(end - start).rstrip(b"\0"))
+            if end > start:
+                break
+        file.truncate(end)
 
 
 def server_program() -> Path:

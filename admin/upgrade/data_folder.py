@@ -3,6 +3,7 @@
 import json
 from pathlib import Path
 
+from admin.durable_files import write_durably
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 
 
@@ -11,7 +12,7 @@ def add_binding(folder: Path) -> None:
     binding = folder / "cluster.json"
     has_run = (folder / "kafka").exists() or (folder / "router").exists()
     if has_run and not binding.exists():
-        binding.write_text(json.dumps({"cluster_id": None, "topic_prefix": DEFAULT_PREFIX}))
+        write_durably(binding, json.dumps({"cluster_id": None, "topic_prefix": DEFAULT_PREFIX}))
 
 
 def router_checkpoint(folder: Path) -> Path:

@@ -2,6 +2,7 @@
 
 from admin.errors import AdminError
 from admin.formatting import counted
+from admin.internal_topics import sync_internal_topics
 from admin.kafka_errors import admin_errors
 from admin.kafka_topics import topic_administration
 from admin.topic_audit import TopicAudit, shared_topics
@@ -21,6 +22,7 @@ def complete_topics(cluster: Cluster, progress: Progress) -> None:
         wanted = shared_topics(topics, found)
         for name in administration.create(wanted):
             progress(f"Created {name}")
+        sync_internal_topics(administration, topics, progress)
         audit = TopicAudit(topics, found, administration.overrides)
         differences = audit.differences(topic for topic in wanted if topic.name in found)
         changes = [difference for difference in differences if is_harmless(audit, difference)]

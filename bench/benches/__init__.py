@@ -9,6 +9,7 @@ from bench.benches.disk import measure_disk
 from bench.benches.distant_kafka import measure_distant_kafka
 from bench.benches.fleet import measure_fleet
 from bench.benches.fleet_growth import measure_fleet_growth
+from bench.benches.fsync import measure_fsync
 from bench.benches.integrations import measure_integrations
 from bench.benches.many_edges import measure_many_edges
 from bench.benches.payloads import measure_payloads
@@ -30,6 +31,7 @@ ON_DELIVERY_STACK: dict[str, Callable[[Environment], Result]] = {
     "delivered": measure_delivered,
     "delivered-fan-in": measure_delivered_fan_in,
     "delivered-edges": measure_delivered_edges,
+    "fsync": measure_fsync,
     "integrations": measure_integrations,
 }
 """The benches that share `Environment.delivery_stack`. Each warms it up for the next."""

@@ -12,6 +12,8 @@ x-cluster-settings: &cluster-settings
   SLUICEMQ_KAFKA_CONFIG: /run/secrets/kafka.properties
   SLUICEMQ_DEVICES: ${SLUICEMQ_DEVICES:-100000}
   SLUICEMQ_RETENTION: ${SLUICEMQ_RETENTION:-}
+  SLUICEMQ_FSYNC: ${SLUICEMQ_FSYNC:-true}
+  SLUICEMQ_TOPIC_CONFIG: ${SLUICEMQ_TOPIC_CONFIG:-}
 
 x-part: &part
   environment: *cluster-settings
@@ -125,6 +127,12 @@ services:
   valkey:
     image: valkey/valkey:9.1.2
     restart: unless-stopped
+    # A power cut can leave a torn end in its log, with which it would not start. The sink writes that part again.
+    entrypoint:
+      - sh
+      - -c
+      - yes | valkey-check-aof --fix appendonlydir/appendonly.aof.manifest; exec docker-entrypoint.sh "$$@"
+      - sh
     # An evicted key would be a lost message.
     command:
       - valkey-server

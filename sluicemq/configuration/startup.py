@@ -5,6 +5,8 @@ import sys
 from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 
+from pydantic import TypeAdapter, ValidationError
+
 from sluicemq.configuration.catalog import SETTINGS
 from sluicemq.configuration.errors import ConfigurationError
 from sluicemq.configuration.model import upper_case_environment
@@ -71,6 +73,15 @@ def configured_text(variable: str) -> str | None:
         name = setting.key.rpartition(".")[2]
         raise ConfigurationError(f'{setting.written_as()} must be text: write {name} = "...".')
     return value or None
+
+
+def configured_switch(variable: str) -> bool:
+    """The value of a Boolean setting; raises ConfigurationError if it has another."""
+    setting = SETTINGS[variable]
+    try:
+        return TypeAdapter(bool).validate_python(configured_text(variable) or setting.field.default)
+    except ValidationError:
+        raise ConfigurationError(f"{setting.written_as()} must be true or false.") from None
 
 
 def flag_variable(key: str) -> str:

@@ -1,6 +1,7 @@
 """An operator's changes to the settings of Kafka topics, for clusters that restrict them."""
 
 import re
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 
@@ -11,6 +12,7 @@ from sluicemq.contracts.kafka_topics import (
     TOMBSTONE_RETENTION_MS,
     KafkaTopic,
 )
+from sluicemq.contracts.syncing import FLUSH, UNSYNCED, VOLATILE, VOLATILE_TOPICS
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.times import duration_seconds
 
@@ -80,6 +82,17 @@ class TopicOverrides:
                 f"Invalid retention {retention!r}: give a duration of at least 10m, such as 12h or 30d"
             )
         return cls(tuple((pattern, RETENTION, str(1_000 * seconds)) for pattern in _MESSAGE_TOPICS))
+
+    @classmethod
+    def unsynced(cls) -> TopicOverrides:
+        """The rule of `SLUICEMQ_FSYNC=false`."""
+        return cls((("*", FLUSH, UNSYNCED),))
+
+    @classmethod
+    def beside_broker(cls, nodes: Iterable[str]) -> TopicOverrides:
+        """The rules for nodes that run on the only broker's machine."""
+        patterns = (pattern.format(node=node) for node in nodes for pattern in VOLATILE_TOPICS)
+        return cls(tuple((pattern, FLUSH, VOLATILE) for pattern in patterns))
 
     def __add__(self, later: TopicOverrides) -> TopicOverrides:
         return TopicOverrides(self.rules + later.rules)

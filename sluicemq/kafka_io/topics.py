@@ -23,6 +23,7 @@ from sluicemq.contracts.record_sizes import (
     packet_limit,
     sized_for,
 )
+from sluicemq.contracts.syncing import FLUSH, FSYNC_VARIABLE, SYNCED
 from sluicemq.contracts.topic_overrides import OVERRIDES_VARIABLE, RETENTION_VARIABLE, TopicOverrides
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
@@ -30,7 +31,9 @@ from sluicemq.kafka_config.connection import Kafka, resolve
 from sluicemq.kafka_config.errors import KafkaConfigError, KafkaNotReadyError
 from sluicemq.kafka_config.timeouts import START_SECONDS
 from sluicemq.kafka_io.shared_clients import shared_clients
-lazy from sluicemq.configuration.startup import configured_text  # Spark's workers must not load pydantic.
+
+# Spark's workers must not load pydantic.
+lazy from sluicemq.configuration.startup import configured_switch, configured_text
 
 log = logging.getLogger(__name__)
 
@@ -62,11 +65,13 @@ class TopicRejectedError(KafkaNotReadyError):
 
 
 def configured_overrides(retention: str | None = None) -> TopicOverrides:
-    """Those of `retention` or `SLUICEMQ_RETENTION`, then of `SLUICEMQ_TOPIC_CONFIG`; raises KafkaConfigError."""
+    """Those of the retention, `SLUICEMQ_FSYNC` and `SLUICEMQ_TOPIC_CONFIG`, in that order; raises KafkaConfigError."""
     try:
         kept = TopicOverrides.keeping(retention or configured_text(RETENTION_VARIABLE))
     except ContractError as error:
         raise KafkaConfigError(f"{error}.") from None
+    if not configured_switch(FSYNC_VARIABLE):
+        kept += TopicOverrides.unsynced()
     try:
         return kept + TopicOverrides.parse(configured_text(OVERRIDES_VARIABLE) or "")
     except ContractError as error:
@@ -115,6 +120,7 @@ def create_topics(
     """Create the topics that are missing, and leave the others unchanged.
 
     The replication is never lowered because a broker is down: KRaft also places replicas on stopped brokers.
+    A topic with one replica is synced.
 
     Args:
         kafka: The cluster.
@@ -153,6 +159,8 @@ def create_topics(
         if limit := requests.setting([like], RECORD_LIMIT).get(like):
             packet_bytes = packet_limit(int(str(limit.value)))
             wanted = {name: sized_for(topic, packet_bytes) for name, topic in wanted.items()}
+    if replication == 1:
+        inherited[FLUSH] = SYNCED
     new = [overrides.apply(replace(topic, config=inherited | topic.config)) for topic in wanted.values()]
     for some in in_requests(new, lambda topic: 1 + topic.partitions + len(topic.config)):
         requests.create(some, replication)

@@ -7,8 +7,9 @@ import pytest
 
 from admin.errors import AdminError
 from admin.topic_audit import REPLICATION, TopicAudit, is_advisory
-from admin.topic_repair import obstacle, plan_replicas, repair_topics
+from admin.topic_repair import is_harmless, obstacle, plan_replicas, repair_topics
 from sluicemq.contracts.kafka_topics import MIN_IN_SYNC, KafkaTopics
+from sluicemq.contracts.syncing import FLUSH, SYNCED, UNSYNCED, VOLATILE
 from sluicemq.contracts.topic_overrides import TopicOverrides
 from sluicemq.kafka_io.admin.topic_admin import Broker, TopicState
 
@@ -54,6 +55,23 @@ def test_every_topic_under_the_prefix_needs_the_replication_of_the_publishes():
 def test_unsafe_cluster_defaults(setting, value, overrides, wanted):
     audit = audit_of(state(NAMES.application("a"), [[1, 2, 3]], {setting: value}), overrides=overrides)
     assert [difference.wanted for difference in audit.differences([])] == wanted
+
+
+@pytest.mark.parametrize(
+    ("replicas", "found", "overrides", "wanted"),
+    [
+        ([1], UNSYNCED, "", [SYNCED]),
+        ([1], SYNCED, "", []),
+        ([1], VOLATILE, "", []),
+        ([1], SYNCED, str(TopicOverrides.unsynced()), [UNSYNCED]),
+        ([1, 2, 3], UNSYNCED, "", []),
+    ],
+)
+def test_a_topic_with_one_replica_is_synced(replicas, found, overrides, wanted):
+    audit = audit_of(state(NAMES.application("a"), [replicas], {FLUSH: found}), overrides=overrides)
+    differences = audit.differences([])
+    assert [difference.wanted for difference in differences] == wanted
+    assert all(is_harmless(audit, difference) == (difference.wanted == SYNCED) for difference in differences)
 
 
 def test_warnings_about_the_cluster():

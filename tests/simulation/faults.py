@@ -16,6 +16,8 @@ from edge.mqtt.packets import Connect, Subscription
 from sluicemq.contracts.cluster_version import UNNUMBERED
 from sluicemq.contracts.ordering import OrderingRules
 from sluicemq.contracts.state_record import GatewayState
+from sluicemq.contracts.syncing import FLUSH, SYNCED
+from sluicemq.contracts.topic_overrides import TopicOverrides
 from sluicemq.contracts.trace_record import TraceSwitch, encode_switch
 from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.system_topics import PRESENCE
@@ -43,6 +45,8 @@ _UNEVEN = (0.0, 0.0, 0.01, 0.04)
 _NOTICED = 6.0
 """Seconds of an outage of Kafka after which every coordinator knows of it."""
 _SLOW_LEADER = (0.0, 0.05, 0.2)
+_UNWRITTEN = (0.01, 1.0, 30.0)
+"""Seconds. Linux writes a file back within 30."""
 _IN_USE = 2.0
 """A Kafka client that has made a request within so many seconds is worth slowing down."""
 
@@ -365,6 +369,37 @@ async def grow(stage):
         for component in (router, *nodes):
             component.restart_seconds = 1.0
             cluster.launch(component.name)
+
+
+@fault(weight=0.0)
+async def power_cut(stage):
+    """Kafka's machine has all components but the edges. Each partition that is not synced loses some of its end.
+
+    Kafka's own logs and the store keep everything; tests/admin/stack/test_power_cut.py has those.
+    """
+    cluster = stage.cluster
+    roles = dict.fromkeys((*cluster.gateways, *cluster.coordinators), GATEWAY) | {
+        "router": ROUTER,
+        "sink": SINK,
+    }
+    overrides = TopicOverrides.beside_broker(cluster.gateways)
+    await stage.busy_moment(stage.node(GATEWAY))
+    async with AsyncExitStack() as dark:
+        for name, role in {"kafka": KAFKA, **roles}.items():
+            await dark.enter_async_context(stage.failing(role, name, "loses power"))
+        broker.is_down = True
+        for name in roles:
+            cluster.components[name].restart_seconds = None
+            stage.process(name).kill()
+        for topic in broker.topics.values():
+            if (topic.settings | overrides.of(topic.name))[FLUSH] != SYNCED:
+                for partition in topic.partitions:
+                    partition.lose_since(scheduler.now - stage.random.choice(_UNWRITTEN))
+        await stage.hold()
+        broker.recover()
+        for name in roles:
+            cluster.components[name].restart_seconds = 1.0
+            cluster.launch(name)
 
 
 @fault(weight=0.0)

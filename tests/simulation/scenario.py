@@ -21,6 +21,7 @@ _NODES = ((2, 1, 0), (2, 1, 0), (2, 0, 0), (1, 1, 0), (1, 2, 0), (1, 1, 1), (0, 
 _STRATEGIES = ("round_robin", "round_robin", "random", "sticky", "hash_topic", "hash_clientid", "local")
 _ROLLOVERS = (2.0, 6.0, 60.0)
 _GROWING_SHARE = 0.1
+_POWER_CUT_SHARE = 0.1
 _TENANTS_SHARE = 0.1
 _LOGINS_SHARE = 0.25
 _IDENTIFIERS_SHARE = 0.5
@@ -86,6 +87,8 @@ def scenario_of(seed):
     faults = random("faults").choices(possible, weights, k=random("fault count").choice((0, 1, 1, 2, 2, 3)))
     if "spool" in features and random("offline_site").random() < _OFFLINE_SHARE:
         faults.append("offline_site")
+    if random("power_cut").random() < _POWER_CUT_SHARE:
+        faults.append("power_cut")
     if "spool" in features and random("upgrade").random() < _UPGRADE_SHARE:
         faults.append("upgrade")
     if random("grow").random() < _GROWING_SHARE:

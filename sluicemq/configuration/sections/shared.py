@@ -27,6 +27,9 @@ class SharedSection(Section):
     """Overrides of Kafka topic settings, separated by `;`."""
     retention: Annotated[str | None, Env(clearable=True)] = None
     """How long Kafka keeps messages, such as `12h` or `30d`; 7 days if unset. Use the same everywhere."""
+    fsync: bool = True
+    """Whether a single Kafka broker syncs to disk before it acknowledges. `false` is faster, but a power cut then loses
+    acknowledged messages. Use the same everywhere."""
     disk_folder: OptionalPath = None
     """A folder on Kafka's disk, if that is on this machine. `sluicemq up` sets it."""
     disk_reserve_mib: Annotated[int, Field(ge=0)] = RESERVE_MIB
@@ -36,7 +39,8 @@ class SharedSection(Section):
     database: Annotated[SecretStr | None, Env(security=True)] = None
     """URL of the identity database: `sqlite:///file`, `postgresql://user:password@host/database` or `mysql://…`."""
     store: Annotated[str | None, Env(clearable=True), Field(repr=False)] = None
-    """URL of the session store, for all components. Without one, sessions end with their connection."""
+    """URL of the session store, for all components. Combined gateways and coordinators require it, or `none`, with
+    which sessions end with their connection."""
     message_store: Annotated[str | None, Env(clearable=True), Field(repr=False)] = None
     """URL of the message store (SQLite, PostgreSQL, MySQL or MariaDB)."""
     statistics_store: Annotated[str | None, Env(clearable=True), Field(repr=False)] = None

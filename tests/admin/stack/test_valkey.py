@@ -14,7 +14,7 @@ from admin.stack.valkey import SECONDS_TO_START, STARTED, ValkeyServer
 
 
 @pytest.mark.integration
-def test_data_survives_kill_and_stop(tmp_path: Path) -> None:
+def test_data_survives_a_kill_a_stop_and_a_torn_end(tmp_path: Path) -> None:
     server = ValkeyServer(tmp_path / "valkey", *free_ports(1))
     with Supervisor(tmp_path / "logs") as supervisor:
         supervisor.start(server.prepare())
@@ -26,6 +26,8 @@ def test_data_survives_kill_and_stop(tmp_path: Path) -> None:
         with redis.Redis.from_url(server.url) as client:
             assert client.get("first") == b"1"
             client.set("second", "2")
+    [log] = server.data.glob("appendonlydir/*.incr.aof")
+    log.write_bytes(log.read_bytes() + b"*3\r\n$3\r\nSET\r\n" + bytes(100_000))  # as after a power cut
     again = ValkeyServer(tmp_path / "valkey", *free_ports(1))
     with Supervisor(tmp_path / "logs") as supervisor:
         supervisor.start(again.prepare())

@@ -75,7 +75,7 @@ def check_command(
         else:
             options, known = _check_sluicemq(words[1:])
     # One value for the whole cluster, which only some components read.
-    known |= {"SLUICEMQ_DEVICES", "SLUICEMQ_RETENTION"}
+    known |= {"SLUICEMQ_DEVICES", "SLUICEMQ_RETENTION", "SLUICEMQ_FSYNC", "SLUICEMQ_TOPIC_CONFIG"}
     assert environment.keys() - used <= known, environment.keys() - used - known
     return options
 

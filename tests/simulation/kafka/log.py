@@ -11,6 +11,7 @@ from tests.simulation.machine.system import EPOCH
 
 DEFAULT_SETTINGS = {
     "cleanup.policy": "delete",
+    "flush.messages": str(2**63 - 1),
     "max.message.bytes": "1048588",
     "message.timestamp.type": "CreateTime",
     "min.compaction.lag.ms": "0",
@@ -118,6 +119,18 @@ class Partition:
     def delete_before(self, offset):
         self.start = max(self.start, min(offset, self.end))
         del self.entries[: bisect_left(self.entries, self.start, key=_OFFSET)]
+
+    def lose_since(self, at):
+        """Drop what was appended from then on. Its offsets are used again."""
+        while self.entries and self.entries[-1].appended_at >= at:
+            self.end = self.entries.pop().offset
+        # A transaction whose marker is lost is open again, and nothing will end it.
+        self._open = {}
+        for entry in self.entries:
+            if entry.is_marker:
+                self._open.pop(entry.transaction, None)
+            elif entry.transaction is not None:
+                self._open.setdefault(entry.transaction, entry.offset)
 
     def compact(self):
         """Keep each key's last committed record, and whatever is too young or not yet stable."""

@@ -2,6 +2,7 @@
 
 from tests.chaos.verdict import Guarantee
 from tests.simulation.planted.fault import Edit, PlantedFault
+from tests.simulation.run import RECOVERY
 
 FAULTS = {
     "early-puback": PlantedFault(
@@ -34,6 +35,14 @@ FAULTS = {
         violates={Guarantee.ACKNOWLEDGEMENTS, Guarantee.NO_LOSS},
         needs=[{"kill_gateway"}, {"several_gateways"}, {"alternating_qos", "slow_readers", "backlogs"}],
         seed=125,
+    ),
+    "unsynced-topics": PlantedFault(
+        invariant="I1",
+        description="A single broker does not sync the cluster's topics, so a power cut takes their ends.",
+        edits=[Edit("sluicemq.kafka_io.topics:create_topics", "if replication == 1:", "if False:")],
+        violates={Guarantee.ACKNOWLEDGEMENTS, Guarantee.NO_LOSS, RECOVERY},
+        needs=[{"power_cut"}],
+        seed=28,
     ),
     "scattered-topic": PlantedFault(
         invariant="I3",

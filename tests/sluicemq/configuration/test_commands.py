@@ -48,6 +48,7 @@ def test_a_misspelt_provider_setting_stops_the_gateway(sluicemq, gateways, monke
 def test_host_and_port_of_other_programs_are_not_settings(sluicemq, gateways, monkeypatch):
     monkeypatch.setenv("HOST", "192.0.2.1")
     monkeypatch.setenv("PORT", "80")
+    monkeypatch.setenv("SLUICEMQ_STORE", "none")
     sluicemq("gateway", "--node", "gw1", "--kafka", "127.0.0.1:1")
     assert (gateways[0].host, gateways[0].port) == ("127.0.0.1", 1883)
 
@@ -279,3 +280,19 @@ def test_a_tbmq_setting_without_effect_names_the_remedy(sluicemq, monkeypatch, n
     warning = sluicemq("config", "show").err
     assert f"TBMQ's setting {name} has no effect" in warning
     assert remedy in warning
+
+
+@pytest.mark.parametrize(
+    ("overrides", "lease"),
+    [("", 3_240), ("msg.downlink.basic.*:retention.ms=100000", 90), ("retention.ms=86400000", 7_200)],
+)
+def test_a_lease_ends_before_kafka_deletes_what_waits(sluicemq, gateways, monkeypatch, overrides, lease):
+    monkeypatch.setenv("SLUICEMQ_LEASE_SEC", "7200")
+    monkeypatch.setenv("SLUICEMQ_TOPIC_CONFIG", overrides)
+    sluicemq("gateway", "--role", "edge", "--node", "site1", "--kafka", "127.0.0.1:1")
+    assert gateways[0].lease == lease
+
+
+def test_only_a_clear_no_ends_the_syncing(sluicemq, monkeypatch):
+    monkeypatch.setenv("SLUICEMQ_FSYNC", "flase")
+    assert "SLUICEMQ_FSYNC must be true or false" in sluicemq("topics", "create", status=2).err

@@ -61,6 +61,7 @@ def test_later_topics_inherit_min_in_sync_and_follow_the_overrides(kafka, unique
         administration.admin.await_leaders([topic.name])
         [found] = administration.existing([topic.name])
     assert found.config == {
+        "flush.messages": "1",
         "min.insync.replicas": "2",
         "segment.ms": "600000",
         "max.message.bytes": "3145728",
