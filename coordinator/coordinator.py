@@ -59,7 +59,7 @@ class Coordinator:
         self.retained = RetainedService(context)
         publishing = self.publishing = PublishingService(context, subscriptions, self.retained)
         self.delayed = Scheduler(context, publishing.batch_publisher)
-        self.application_shares = ApplicationShares(context, subscriptions.groups)
+        self.application_shares = ApplicationShares(context, subscriptions)
         sessions = self.sessions = SessionsService(context, subscriptions, publishing, self.forwarding)
         self.intake = Intake(context, subscriptions, publishing)
         self.retained.reviews.is_responsible = self.intake.has_first_partition

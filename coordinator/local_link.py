@@ -50,7 +50,7 @@ class LocalLink(Link):
         *,
         connection_id: str = "",
     ) -> None:
-        if log is Log.DISCARDS:
+        if log in (Log.DISCARDS, Log.ANNOUNCEMENTS):
             topic, _ = self._logs.destination(log, key)
             self._fenced.write(connection_id, Record(topic, value, key, headers), done or (lambda _: None))
         else:

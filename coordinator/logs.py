@@ -34,6 +34,7 @@ class Logs:
         self._appender = appender
         self._topics = {
             Log.SESSION_EVENTS: topics.session_requests,
+            Log.ANNOUNCEMENTS: topics.session_requests,
             Log.SUBSCRIPTIONS: topics.subscriptions,
             Log.ACKNOWLEDGEMENTS: topics.persisted,
             Log.DISCARDS: topics.persisted,

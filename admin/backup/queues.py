@@ -11,7 +11,7 @@ from admin.backup.logs import Logs
 from admin.backup.persisted import PersistedQueues
 from admin.backup.sessions import Returning, StoredSession, read_sessions
 from sluicemq.contracts.application_progress import Progress, unfinished
-from sluicemq.contracts.persisted_log import Repeats, is_below_qos_2
+from sluicemq.contracts.persisted_log import Repeats
 from sluicemq.contracts.persisted_record import Message
 from sluicemq.contracts.publish_record import ROUTES_VERSION
 from sluicemq.contracts.routed_record import includes
@@ -104,18 +104,17 @@ class Queues:
 
     def _returning(self, returning: Returning) -> Iterator[Message]:
         pending = returning.pending
-        sent = set(returning.pending.sent)
+        key = pending.queue or returning.client_id
         if pending.client_type == APPLICATION:
             queue = self._unfinished(returning.client_id, pending.progress, pending.end)
         elif pending.end is None:
-            queue = self._persisted.take_ended(returning.client_id)
+            queue = self._persisted.take_ended(key)
         else:
-            cleared = self._persisted.cleared(returning.client_id, range(pending.progress.floor, pending.end))
+            cleared = self._persisted.cleared(key, range(pending.progress.floor, pending.end))
             is_unfinished = unfinished(pending.progress)
             queue = (message for message in cleared if is_unfinished(message.offset, message.filter))
         for queued in queue:
-            was_sent = pending.is_sent_unknown or queued.offset in sent
-            if is_group(queued.filter) and (not was_sent or is_below_qos_2(queued, pending.below_qos_2)):
+            if is_group(queued.filter) and not pending.may_have_sent(queued):
                 yield queued
 
     def _unfinished(self, client_id: str, progress: Progress, before: int | None = None) -> Iterator[Message]:

@@ -27,7 +27,7 @@ from sluicemq.contracts import (
     session_record,
     subscription_record,
 )
-from sluicemq.contracts.application_progress import Progress
+from sluicemq.contracts.application_progress import Progress, ranges_of
 from sluicemq.contracts.hooked_record import TRANSFORMATIONS_TOPIC
 from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics, subscription_partition
 from sluicemq.contracts.ordering import TopicPartitioner
@@ -322,11 +322,18 @@ class _Queues:
         if received and not is_application:
             self._event(queue, EventKind.RECEIVED, received)
         filters = {subscription.filter for subscription in session.subscriptions}
+        below_qos_2 = {subscription.filter for subscription in session.subscriptions if subscription.qos < 2}
         has_left_group = False
+        announced = []
         for message in messages:
-            self._enqueue(queue, message, message.packet_id)
+            offset = self._enqueue(queue, message, message.packet_id)
             has_left_group |= is_group(message.filter) and message.filter not in filters
-        record = _session_record(session, queue.packet_ids, received, has_left_group)
+            had_qos_2 = session.has_lowered_qos or (
+                message.filter in filters and message.filter not in below_qos_2
+            )
+            if message.packet_id is not None and is_group(message.filter) and had_qos_2:
+                announced.append(offset)
+        record = _session_record(session, queue.packet_ids, received, has_left_group, announced)
         parts: dict[bytes, SessionRecord | SessionPart] = {
             session_record.session_key(client_id): record,
             **{
@@ -373,7 +380,8 @@ class _Queues:
         value, headers = persisted_record.encode_event(kind, offsets, is_counted=False)
         self._logs.append(queue.topic, queue.key, value, list(headers), queue.partition)
 
-    def _enqueue(self, queue: _Queue, message: Queued, packet_id: int | None = None) -> None:
+    def _enqueue(self, queue: _Queue, message: Queued, packet_id: int | None = None) -> int:
+        """Returns its offset."""
         topic = message.topic.encode()
         offset = self._logs.ends(queue.topic)[queue.partition]
         if message.is_retained_copy:
@@ -386,6 +394,7 @@ class _Queues:
         )
         if packet_id is not None:
             queue.packet_ids[offset] = packet_id
+        return offset
 
 
 def _until_next_owner(entries: Iterator[Entry], following: list[Entry]) -> Iterator[Queued]:
@@ -398,7 +407,11 @@ def _until_next_owner(entries: Iterator[Entry], following: list[Entry]) -> Itera
 
 
 def _session_record(
-    session: Session, packet_ids: dict[int, int], received: tuple[int, ...], has_left_group: bool
+    session: Session,
+    packet_ids: dict[int, int],
+    received: tuple[int, ...],
+    has_left_group: bool,
+    announced: list[int],
 ) -> SessionRecord:
     return SessionRecord(
         OFFLINE,
@@ -421,6 +434,6 @@ def _session_record(
         successor=session.successor,
         packet_ids=tuple(number for pair in packet_ids.items() for number in pair),
         has_left_group=has_left_group,
-        has_lowered_qos=session.has_lowered_qos,
+        announced=ranges_of(announced),
         history=session.history,
     )

@@ -87,7 +87,7 @@ class StoredSession:
             record.keep_alive,
             self.will,
             retention,
-            record.has_lowered_qos,
+            bool(record.announced),
             without_offsets(record.history),
             record.subject,
             record.successor,
@@ -136,12 +136,12 @@ def applied_events(logs: Logs) -> dict[int, int]:
 
 
 def queued_late(logs: Logs, applied: dict[int, int]) -> dict[str, set[int]]:
-    """By client id, the offsets that dispatchers have reported since `applied` as queued after their member left."""
+    """By queue, the offsets that dispatchers have reported since `applied` as queued after their member left."""
     late: dict[str, set[int]] = defaultdict(set)
     for partition in logs.ends(logs.topics.session_requests):
         for client_id, event in _events(logs, partition, applied):
             if isinstance(event, QueuedLate) and event.offsets:
-                late[client_id].update(event.offsets)
+                late[event.queue or client_id].update(event.offsets)
     return late
 
 
@@ -189,7 +189,10 @@ class _Partition:
             record = self._clients[client_id].get(None)
             session = record if isinstance(record, SessionRecord) else None
             if session and (session.is_cleared or not session.expiry):
-                if session.is_persistent:  # it ends with its connection, as on a lost node
+                is_member = session.has_left_group or any(
+                    isinstance(part, str) for part in self._clients[client_id]
+                )
+                if session.is_persistent or is_member:  # it ends with its connection, as on a lost node
                     lost = ConnectionEnded(session.node, "", session.connection, None, self._now_ms)
                     self.apply(client_id, lost)
                 session = None

@@ -12,6 +12,7 @@ from admin.upgrade.edge_leases import end_leases
 from admin.upgrade.redis_keys import convert_redis_keys
 from admin.upgrade.router_position import move_position
 from admin.upgrade.sessions import convert_sessions
+from admin.upgrade.share_members import convert_share_members
 from admin.upgrade.sql_stores import migrate_databases
 from admin.upgrade.state_records import delete_unused_records
 from admin.upgrade.topics import complete_topics
@@ -44,6 +45,7 @@ STORE_STEPS: list[StoreStep] = [
 CLUSTER_STEPS: list[ClusterStep] = [
     ClusterStep(4, "Create and correct the Kafka topics", complete_topics),
     ClusterStep(4, "Convert the sessions and their unread events", convert_sessions),
+    ClusterStep(4, "Note what share groups' members were sent at QoS 2", convert_share_members),
     ClusterStep(4, "Move the router's position to Kafka", move_position),
     ClusterStep(4, "Delete unused status records", delete_unused_records),
     ClusterStep(VERSION, "End the edges' leases", end_leases),

@@ -9,6 +9,7 @@ from coordinator.forwarding.backlogs import Backlogs
 from coordinator.forwarding.forwarder import Forwarder
 from coordinator.forwarding.group import ForwarderRole, check_position
 from coordinator.forwarding.outlets import Outlets
+from coordinator.forwarding.queue_starts import QueueStarts
 from coordinator.forwarding.ranges import OffsetRangeReader
 from coordinator.forwarding.relay import Relay
 from coordinator.forwarding.writer import BestEffortWriter
@@ -46,6 +47,7 @@ class ForwardingService:
             self._forwarder = Forwarder(context, self._store, Outlets(topics, services, self._writer), groups)
             self._role = ForwarderRole(context, self._store, self._forwarder)
         self._relay = Relay(services, topics.of_attachments(self._partitions), self._writer, self._forwarder)
+        self._queue_starts = QueueStarts(services, context.kafka, self._topic, self._partitions)
         self._application_topics = ApplicationTopics(
             services, context.kafka, topics, context.application_properties, context.counters
         )
@@ -79,6 +81,7 @@ class ForwardingService:
     async def stop(self) -> None:
         """Leave the group. The store stays open until `close`."""
         self._relay.stop()
+        self._queue_starts.stop()
         self._application_topics.stop()
         if self._forwarder and self._role:
             await asyncio.to_thread(self._role.worker.stop)

@@ -165,7 +165,7 @@ def _checked(record: LogRecord, node: str) -> LogRecord:
         raise RecordError("a subscription's record is too large")
     author = node
     match log:
-        case Log.SESSION_EVENTS:
+        case Log.SESSION_EVENTS | Log.ANNOUNCEMENTS:
             return _session_record(record, node)
         case Log.SUBSCRIPTIONS:
             validate_filter(subscription_record.decode_key(key)[1])

@@ -89,6 +89,7 @@ from sluicemq.contracts.session_event import (
     QueuedLate,
     Rejected,
     SessionEvent,
+    SharesAnnounced,
     SharesDeclined,
     Subscribed,
     Subscription,
@@ -113,6 +114,7 @@ from sluicemq.contracts.session_record import (
     subscription_key,
 )
 from sluicemq.contracts.shared_record import is_group
+from sluicemq.contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND
 from sluicemq.contracts.will_record import Will
 
 QUOTA_EXCEEDED = 0x97
@@ -332,6 +334,8 @@ class Ownership:
         return self._store(client_id, replace(self._sessions[client_id], refused=refused))
 
     def _ended(self, client_id: str, event: ConnectionEnded, now_ms: int) -> Iterator[Effect]:
+        if event.queue_floor is not None and not self._is_of_session(client_id, event.connection):
+            yield from self.returns.ended_late(client_id, event.connection, event.queue_floor)
         session = self._sessions.get(client_id)
         if session is None or session.state == OFFLINE:
             return
@@ -368,9 +372,7 @@ class Ownership:
                 yield self._store(client_id, replace(self._sessions[client_id], history=event.history))
             held = self._subscriptions.to_change(client_id)
             for subscription in event.subscriptions:
-                before = held.get(subscription.filter)
                 held[subscription.filter] = subscription
-                yield from self.returns.replaced(client_id, before)
                 yield Store(subscription_key(client_id, subscription.filter), subscription, can_wait=True)
 
     def _unsubscribed(self, client_id: str, event: Unsubscribed, _now_ms: int) -> Iterator[Effect]:
@@ -378,7 +380,7 @@ class Ownership:
             held = self._subscriptions.of(client_id)
             for filter in event.filters:
                 if (before := held.pop(filter, None)) is not None:
-                    yield from self.returns.replaced(client_id, before)
+                    yield from self.returns.removed(client_id, before)
                     yield Store(subscription_key(client_id, filter), None, can_wait=True)
                     # `repair` may have undone the node's tombstone.
                     if self._sessions[client_id].state == OFFLINE:
@@ -411,6 +413,11 @@ class Ownership:
         if self._is_of_session(client_id, event.connection):
             yield from self.returns.declined(client_id, event)
 
+    def _announced(self, client_id: str, event: SharesAnnounced, _now_ms: int) -> Iterator[Effect]:
+        if self._is_of_session(client_id, event.connection):
+            stored = self._store(client_id, replace(self._sessions[client_id], announced=event.ranges))
+            yield replace(stored, can_wait=True)
+
     def _queued_late(self, client_id: str, event: QueuedLate, _now_ms: int) -> Iterator[Effect]:
         return self.returns.queued_late(client_id, event)
 
@@ -433,7 +440,7 @@ class Ownership:
             earlier = list(held.values())
             yield from changed(client_id, session, held, event)
             for before in earlier:
-                yield from self.returns.replaced(client_id, before)
+                yield from self.returns.removed(client_id, before)
         elif event.action == CLEAR and session.state == OFFLINE:
             yield from self._end(client_id, _known_sent(session), DELETED, now_ms)
             yield reply(event, DONE)
@@ -579,8 +586,8 @@ class Ownership:
             if pending is None:
                 yield stored
             yield from self._settle_will(client_id, offline, pending.at_ms if pending else now_ms)
-            if sent is None and session.client_type != APPLICATION:  # whose groups need not know
-                yield from self._leave_groups(client_id, session.node)
+            if sent is None:
+                yield from self._leave_groups(client_id, session)
         else:
             yield from self._end(client_id, sent, DELETED if session.is_cleared else EXPIRED, now_ms)
         if pending is not None:
@@ -622,7 +629,7 @@ class Ownership:
             is_sent_unknown=session is not None and session.is_sent_unknown,
             packet_ids=() if session is None else session.packet_ids,
             has_left_group=session is not None and session.has_left_group,
-            has_lowered_qos=session is not None and session.has_lowered_qos,
+            announced=() if session is None else session.announced,
             history=None if session is None else session.history,
             will=carried_will,
             subject=connect.subject,
@@ -662,7 +669,7 @@ class Ownership:
             application=self._progress.get(client_id),
             packet_ids=session.packet_ids,
             history=session.history,
-            left_groups_below_qos_2=self.returns.may_have_messages(client_id) and not session.has_lowered_qos,
+            announced=session.announced,
         )
         return Answer(session.node, client_id, answer)
 
@@ -677,11 +684,12 @@ class Ownership:
         else:
             yield self._wills.wait(client_id, stored, due_at_ms)
 
-    def _leave_groups(self, client_id: str, node: str) -> Iterator[Effect]:
+    def _leave_groups(self, client_id: str, session: SessionRecord) -> Iterator[Effect]:
         """Mark a client as offline in its share groups, because its node could not."""
+        kind = APPLICATION_KIND if session.client_type == APPLICATION else DEVICE_KIND
         for subscription in self.subscriptions(client_id):
             if is_group(subscription.filter):
-                yield Subscribe(client_id, node, subscription)
+                yield Subscribe(client_id, session.node, subscription, kind)
 
     def _end(
         self, client_id: str, sent: tuple[int, ...] | None, reason: str, now_ms: int
@@ -787,6 +795,7 @@ _APPLIERS: dict[type, Callable[[Ownership, str, Any, int], Iterator[Effect]]] = 
     ExchangesChanged: Ownership._exchanges_changed,
     ApplicationProgress: Ownership._progressed,
     SharesDeclined: Ownership._declined,
+    SharesAnnounced: Ownership._announced,
     QueuedLate: Ownership._queued_late,
     CommandGiven: Ownership._commanded,
 }

@@ -1,11 +1,11 @@
 """Which member of its group gets a message: the pure core of a dispatcher, for one partition of `tbmq.msg.shared`.
 
-    a member online, its session persistent, effective QoS ≥ 1 → into its session: the persisted log, key = client id
-    a member online otherwise                                  → its gateway's downlink, which names it
-    nobody online, but a persistent member                     → parked: the persisted log, key = the group
-    no member                                                  → dropped
+    a member online, effective QoS ≥ 1     → its queue: the persisted log, key = client id, or a clean session's own
+    the same at QoS 0, or without a store  → its gateway's downlink, which names it
+    nobody online, but a persistent member → parked: the persisted log, key = the group
+    no member                              → dropped
 
-The group's strategy chooses among online members. The first persistent member to return gets all parked messages.
+The group's strategy chooses among online members. The first member to come online gets all parked messages.
 
 `take` receives records in log order. `plan` and `give` return writes; `undo` them if their transaction aborts.
 """
@@ -60,7 +60,7 @@ class Deliver:
     @property
     def is_into_session(self) -> bool:
         """Whether the member's session keeps it until it is acknowledged."""
-        return self.member.is_persistent and self.message.qos > 0 and self.member.qos > 0
+        return self.message.qos > 0 and self.member.has_queue
 
 
 @dataclass(slots=True)
@@ -93,7 +93,7 @@ class Mark:
 class Report:
     """Tell a session's owner that the deliveries at these offsets may have arrived after the member left."""
 
-    client_id: str
+    member: Member
     offsets: tuple[int, ...]
 
 
@@ -182,7 +182,7 @@ class Dispatch:
             if delivery is not None and not (message.group in self.parked and delivery.is_into_session):
                 self.state.sequence += 1
                 writes.append(delivery)
-            elif can_park:
+            elif can_park or delivery is not None:
                 if message.group not in self.parked:
                     self.parked.add(message.group)
                     writes.append(Mark(message.group, True))
@@ -252,8 +252,9 @@ class Dispatch:
         persistent = [member for member in members if message.qos and member.can_queue]
         candidates = [member for member in online if _is_reachable(member, nodes)]
         if not candidates:
-            # A persistent member on an unreachable node gets it after reconnecting.
-            candidates = [member for member in persistent if member.is_online] if persistent else online
+            # A queue keeps it until its member is reachable again, or returns it to the group.
+            queued = [member for member in online if message.qos and member.has_queue]
+            candidates = queued if queued or persistent else online
         if not candidates:
             self._group_strategies.pop(message.group, None)
         elif message.group not in self._group_strategies:

@@ -189,14 +189,14 @@ class Dispatcher(GroupRole[DispatchedPartition]):
     def _report_late(self, queued: Sequence[Queued]) -> None:
         """A member's subscription changes before its owner reads its queue, so only then can that read miss these."""
         changed = changed_members(self._view, [append.write for append in queued])
-        late: dict[tuple[DispatchedPartition, str], list[int]] = {}
+        late: dict[tuple[DispatchedPartition, Member], list[int]] = {}
         for partition, write, offset in queued if changed else ():
             if (write.message.group, write.member) in changed:
                 if offset is None or offset < 0:
                     raise KafkaNotReadyError(
                         "Kafka did not report the offset of a delivery to a member that left"
                     )
-                late.setdefault((partition, write.member.client_id), []).append(offset)
+                late.setdefault((partition, write.member), []).append(offset)
         self._appends.append(
             [(partition, [Report(member, tuple(own))]) for (partition, member), own in late.items()]
         )

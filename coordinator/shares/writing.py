@@ -66,9 +66,8 @@ class Records:
                 if write.is_into_session:
                     headers = shared_record.encode_headers(message.headers, number, write.sequence)
                     queued = on_queued(partition, write) if on_queued else None
-                    writer.produce(
-                        persisted, message.value, persisted_record.encode_key(client_id), headers, -1, queued
-                    )
+                    queue = persisted_record.encode_key(write.member.clean_queue or client_id)
+                    writer.produce(persisted, message.value, queue, headers, -1, queued)
                     continue
                 if (topic := downlinks[write.member.node]) is None:
                     dropped.append(message.group)
@@ -104,8 +103,10 @@ class Records:
             key = shared_record.encode_state_key(number, write.group)
             writer.produce(topics.share_states, b"{}" if write.is_parked else None, key, [], number)
         elif isinstance(write, Report):
-            value = session_event.encode(session_event.QueuedLate(write.offsets))
-            writer.produce(topics.session_requests, value, write.client_id.encode(), [], -1, on_delivery)
+            value = session_event.encode(session_event.QueuedLate(write.offsets, write.member.clean_queue))
+            writer.produce(
+                topics.session_requests, value, write.member.client_id.encode(), [], -1, on_delivery
+            )
         else:
             kind = EventKind.CLEARED if write.offsets is None else EventKind.ACKED
             # The dispatcher counts the messages of an abandoned group itself.

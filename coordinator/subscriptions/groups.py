@@ -6,9 +6,15 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 
+from sluicemq.contracts.link.subscriptions import Holder
 from sluicemq.contracts.session_event import APPLICATION
 from sluicemq.contracts.shared_record import is_group
-from sluicemq.contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, SubscriptionRecord
+from sluicemq.contracts.subscription_record import (
+    APPLICATION_KIND,
+    CLAIM_KIND,
+    DEVICE_KIND,
+    SubscriptionRecord,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,10 +30,17 @@ class Member:
     """Whether its session outlives its connection."""
     is_online: bool = True
     """Whether it is connected; always true for a clean session."""
+    clean_queue: str = ""
+    """For a clean session, the key of its queue in the persisted log. It has none without a session store."""
+
+    @property
+    def has_queue(self) -> bool:
+        """Whether it gets QoS 1 and 2 through the persisted log, which keeps them until they are acknowledged."""
+        return self.qos > 0 and (self.is_persistent or self.clean_queue != "")
 
     @property
     def can_queue(self) -> bool:
-        """Whether messages can wait in its session."""
+        """Whether messages can wait for it while it is offline."""
         return self.is_persistent and self.qos > 0
 
 
@@ -36,23 +49,27 @@ _member = lru_cache(maxsize=100)(Member)
 
 
 def receivers(members: Sequence[Member]) -> list[Member]:
-    """The online members that can get a group's parked messages: only persistent ones, if the group has any.
-
-    The messages arrive all at once, which could overflow a clean session's queue.
-    """
-    persistent = [member for member in members if member.can_queue]
-    return [member for member in persistent or members if member.is_online]
+    """The online members that can get a group's parked messages: only those with a queue, if the group has any."""
+    queued = [member for member in members if member.has_queue]
+    return [member for member in queued or members if member.is_online]
 
 
 class ShareGroups:
-    """Group (`$share/<group>/<filter>`) → its members, in the order in which they joined."""
+    """Group (`$share/<group>/<filter>`) → its members, in the order in which they joined.
+
+    A group is either of persistent APPLICATIONs or of other clients. A claim counts for its kind as a member does,
+    unless the log has the other kind at that point. So of two clients that join at once, the first in the log wins.
+    """
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._groups: dict[str, dict[str, Member]] = {}
         self._snapshots: dict[str, tuple[Member, ...]] = {}
         self._changed: set[str] = set()
-        self._applications: dict[str, set[str]] = {}
+        self._applications: dict[str, dict[str, bool]] = {}
+        """By group and client id, whether the member is online, as far as the log shows: only a loss is written."""
+        self._claims: dict[str, dict[str, bool]] = {}
+        """By group and client id, whether the claim is that of an APPLICATION. A group's claims all agree."""
         self._online_counts: Counter[str] = Counter()
         self.version = 0
         """Rises after a member has joined or changed."""
@@ -67,13 +84,26 @@ class ShareGroups:
         if record.share_group is None:
             return
         group = record.subscribed_filter
+        client_id = record.client_id
+        if record.kind == CLAIM_KIND:
+            self.remove(client_id, group)
+            is_application = record.target is not None
+            if not self._has_kind(group, is_application=not is_application):
+                self._claims.setdefault(group, {})[client_id] = is_application
+            return
         if record.kind == APPLICATION_KIND:
-            self.remove(record.client_id, group)
-            self._applications.setdefault(group, set()).add(record.client_id)
+            # First, so that its dispatcher's thread never finds it in neither table.
+            self._applications.setdefault(group, {})[client_id] = record.online
+            _discard(self._claims, group, client_id)
+            self._remove_member(client_id, group)
             self.version += 1
             return
-        self._remove_application(record.client_id, group)
-        member = _member(record.client_id, record.node, record.qos, record.kind == DEVICE_KIND, record.online)
+        _discard(self._claims, group, client_id)
+        _discard(self._applications, group, client_id)
+        is_persistent = record.kind == DEVICE_KIND
+        member = _member(
+            client_id, record.node, record.qos, is_persistent, record.online, record.target or ""
+        )
         with self._lock:
             was_online = self._is_online(record.client_id, group)
             self._online_counts[group] += int(member.is_online) - int(was_online)
@@ -83,9 +113,31 @@ class ShareGroups:
 
     def remove(self, client_id: str, filter: str) -> None:
         """Apply a tombstone."""
-        if not is_group(filter):
-            return
-        self._remove_application(client_id, filter)
+        if is_group(filter):
+            _discard(self._claims, filter, client_id)
+            _discard(self._applications, filter, client_id)
+            self._remove_member(client_id, filter)
+
+    def holder(self, client_id: str, group: str) -> Holder:
+        """The outcome of a client's claim. Call it in the event loop."""
+        is_application = self._claims.get(group, {}).get(client_id)
+        if is_application is None:
+            is_taken = group in self._groups or group in self._applications or group in self._claims
+            return Holder.OTHER if is_taken else Holder.NOBODY
+        # A coordinator that has loaded a compacted log can have seen a member's record only after the claim.
+        return Holder.OTHER if self._has_kind(group, is_application=not is_application) else Holder.CLAIMANT
+
+    def may_receive(self, client_id: str, group: str) -> bool:
+        """Whether an APPLICATION is joining a group or is in it, and its node is not lost."""
+        return client_id in self._claims.get(group, ()) or self._applications.get(group, {}).get(
+            client_id, False
+        )
+
+    def _has_kind(self, group: str, *, is_application: bool) -> bool:
+        members = self._applications if is_application else self._groups
+        return group in members or next(iter(self._claims.get(group, {}).values()), None) is is_application
+
+    def _remove_member(self, client_id: str, filter: str) -> None:
         with self._lock:
             members = self._groups.get(filter)
             if members is None or client_id not in members:
@@ -133,12 +185,13 @@ class ShareGroups:
         member = self._groups.get(group, {}).get(client_id)
         return member is not None and member.is_online
 
-    def _remove_application(self, client_id: str, group: str) -> None:
-        if (applications := self._applications.get(group)) is not None:
-            applications.discard(client_id)
-            if not applications:
-                del self._applications[group]
-
     def _change(self, group: str) -> None:
         self._snapshots.pop(group, None)
         self._changed.add(group)
+
+
+def _discard(table: dict[str, dict[str, bool]], group: str, client_id: str) -> None:
+    if (clients := table.get(group)) is not None:
+        clients.pop(client_id, None)
+        if not clients:
+            del table[group]

@@ -19,6 +19,7 @@ from sluicemq.contracts.link.subscriptions import (
     SubscriptionsContradicted,
     key_batches,
 )
+from sluicemq.contracts.shared_record import is_group
 
 _TOMBSTONES = 2_000  # in flight for one node, so that its restart does not block the event loop (I14)
 
@@ -50,6 +51,9 @@ class SubscriptionRequests:
 
     def _check_claim(self, _peer: Peer, query: CheckClaim, answer: Answer) -> None:
         def check() -> None:
+            if is_group(query.filter):
+                answer(ClaimChecked(self._state.groups.holder(query.client_id, query.filter)))
+                return
             holders = {query.client_id: Holder.CLAIMANT, None: Holder.NOBODY}
             answer(ClaimChecked(holders.get(self._state.claims.holder(query.filter), Holder.OTHER)))
 

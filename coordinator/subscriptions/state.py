@@ -10,7 +10,13 @@ from coordinator.subscriptions.pending_routes import PendingRoutes
 from sluicemq.contracts import subscription_record
 from sluicemq.contracts.link.subscriptions import checksum_of
 from sluicemq.contracts.route_table import routes_of
-from sluicemq.contracts.subscription_record import HELD, NODE_KIND, SubscriptionRecord, node_of_plain_device
+from sluicemq.contracts.subscription_record import (
+    CLAIM_KIND,
+    HELD,
+    NODE_KIND,
+    SubscriptionRecord,
+    node_of_plain_device,
+)
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.topics import EXCLUSIVE_PREFIX, is_exclusive
 from sluicemq.kafka_io import Message
@@ -102,7 +108,7 @@ class SubscriptionState:
         return self._locate(key, record, checksum_of(value))
 
     def _locate(self, key: bytes, record: SubscriptionRecord, checksum: int) -> str | None:
-        is_clean = record.kind == NODE_KIND
+        is_clean = record.kind in (NODE_KIND, CLAIM_KIND)  # neither outlives its node
         bypasses_log = not (is_clean or record.qos or record.share_group)
         location = Location(record.node, is_clean, bypasses_log) if record.online else None
         return self._move(key, location, checksum)

@@ -57,6 +57,21 @@ def offsets_of(ranges: tuple[int, ...]) -> Iterator[int]:
             yield from range(first, end)
 
 
+def covers(ranges: Sequence[int], offset: int) -> bool:
+    """Whether an offset is in a result of `ranges_of`."""
+    return bisect_right(ranges, offset) % 2 == 1
+
+
+def from_offset(ranges: Sequence[int], first: int) -> tuple[int, ...]:
+    """The ranges without the offsets before `first`."""
+    return _union((max(start, first), end) for start, end in _pairs(ranges))
+
+
+def with_offsets(ranges: Sequence[int], offsets: Iterable[int]) -> tuple[int, ...]:
+    """The ranges with further offsets, which may be in any order."""
+    return _union(chain(_pairs(ranges), ((at, at + 1) for at in offsets)))
+
+
 def only(offsets: Sequence[int]) -> Progress:
     """The progress that leaves just these ascending offsets, and all after the last."""
     return Progress(offsets[0], acked=ranges_of(offsets)[1:-1])
@@ -70,16 +85,14 @@ def unfinished(progress: Progress) -> Callable[[int, str], bool]:
     def is_unfinished(offset: int, filter: str) -> bool:
         if offset < progress.floor or offset in received:
             return False
-        return not (
-            bisect_right(progress.acked, offset) % 2 or bisect_right(returned.get(filter, ()), offset) % 2
-        )
+        return not (covers(progress.acked, offset) or covers(returned.get(filter, ()), offset))
 
     return is_unfinished
 
 
 def with_completed(progress: Progress, offsets: Iterable[int]) -> Progress:
     """The progress after these messages are complete."""
-    return replace(progress, acked=_union(chain(_pairs(progress.acked), ((at, at + 1) for at in offsets))))
+    return replace(progress, acked=with_offsets(progress.acked, offsets))
 
 
 def with_returned(
@@ -101,7 +114,7 @@ def updated(stored: Progress, reported: Progress) -> Progress:
     floor = reported.floor
     if floor < stored.floor or not (stored.acked or stored.returned):  # the former: the topic was recreated
         return reported
-    acked = _union((max(start, floor), end) for start, end in _pairs((*stored.acked, *reported.acked)))
+    acked = from_offset((*stored.acked, *reported.acked), floor)
     return replace(
         reported,
         acked=acked,

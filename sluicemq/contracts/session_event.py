@@ -36,6 +36,8 @@ ADMINISTRATIVE_ACTION = 0x98
 """Reason code for a connection that an administrator closes."""
 MOST_DECLINED = 2_000
 """Offsets in one `SharesDeclined`."""
+MOST_ANNOUNCED = 2_000
+"""Messages that a connection has announced, and whose PUBREC it awaits."""
 
 _INVALID = (ContractError, ValueError, KeyError, TypeError, AttributeError, RecursionError)
 _MALFORMED = "a session's event is not a JSON object of the documented form"
@@ -190,6 +192,8 @@ class ConnectionEnded:
     history: StoredHistory | None = None
     reason: str = ""
     """For its presence message; empty if unknown."""
+    queue_floor: int | None = None
+    """For a clean member of share groups: it has finished all messages of its queue before this offset."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -243,11 +247,27 @@ class SharesDeclined:
 
 
 @dataclass(frozen=True, slots=True)
+class SharesAnnounced:
+    """The connection may send these messages of share groups at QoS 2, and no other unfinished ones."""
+
+    connection: str
+    ranges: tuple[int, ...]
+    """Offsets in the session's queue, in the form of `Progress.acked`."""
+
+    def __post_init__(self) -> None:
+        # It also has those that await the record of their PUBREC, and those of earlier connections.
+        if len(self.ranges) % 2 or len(self.ranges) > 16 * MOST_ANNOUNCED:
+            raise ContractError(f"a node can announce up to {8 * MOST_ANNOUNCED} ranges of Kafka offsets")
+
+
+@dataclass(frozen=True, slots=True)
 class QueuedLate:
     """From a share dispatcher: the member had left or changed by the time these messages were in its queue."""
 
     offsets: tuple[int, ...]
     """In `tbmq.msg.persisted`."""
+    queue: str = ""
+    """Their key there, if the member has a clean session."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -303,8 +323,8 @@ class Granted:
     packet_ids: tuple[int, ...] = ()
     """As in `SessionRecord`."""
     history: StoredHistory | None = None
-    left_groups_below_qos_2: bool = False
-    """Whether it is or was a member of share groups, and has never left one at QoS 2 or lowered that."""
+    announced: tuple[int, ...] = ()
+    """As in `SessionRecord`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -357,6 +377,7 @@ SessionEvent = (
     | ExchangesChanged
     | ApplicationProgress
     | SharesDeclined
+    | SharesAnnounced
     | QueuedLate
     | CommandGiven
 )
@@ -371,6 +392,7 @@ _NAMES: dict[type, str] = {
     ExchangesChanged: "q2_changed",
     ApplicationProgress: "progress",
     SharesDeclined: "declined",
+    SharesAnnounced: "announced",
     QueuedLate: "queued_late",
     CommandGiven: "command",
     Granted: "granted",

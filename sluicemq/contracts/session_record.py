@@ -20,8 +20,9 @@ from typing import Any, Literal
 import msgspec
 
 from sluicemq.contracts import json_text, will_record
-from sluicemq.contracts.application_progress import Progress
+from sluicemq.contracts.application_progress import Progress, covers
 from sluicemq.contracts.login import Login, RefusedLogin
+from sluicemq.contracts.persisted_record import Message
 from sluicemq.contracts.session_event import (
     NEVER,
     ConnectRequested,
@@ -29,6 +30,7 @@ from sluicemq.contracts.session_event import (
     Subscription,
     from_fields,
 )
+from sluicemq.contracts.shared_record import is_qos_2
 from sluicemq.contracts.subscription_record import SEPARATOR
 from sluicemq.contracts.typed_json import IN_HEADERS, as_fields
 from sluicemq.contracts.will_record import Will
@@ -101,15 +103,18 @@ class PendingReturn:
     """The share groups' messages that this progress leaves unfinished are returned."""
     end: int | None = None
     """Only messages before this offset are returned. None returns the whole queue."""
-    sent: tuple[int, ...] = ()
-    is_sent_unknown: bool = False
-    """As in `SessionRecord`."""
-    below_qos_2: tuple[str, ...] = ()
-    """The groups that the client had subscribed to at QoS 0 or 1."""
+    sent_at_qos_2: tuple[int, ...] = ()
+    """The offsets that the client may have been sent at QoS 2, in the form of `Progress.acked`."""
     has_ended: bool = False
     """Whether it is what an ended session has left. The messages that do not return are counted as dropped.
 
     A DEVICE's whole queue is cleared afterwards. With an `end`, it returns only what has been cleared already."""
+    queue: str = ""
+    """For a clean session, the key of its queue, which is treated like a DEVICE's."""
+
+    def may_have_sent(self, message: Message) -> bool:
+        """Whether a message must not go to another member [MQTT-4.8.2-5]."""
+        return covers(self.sent_at_qos_2, message.offset) and is_qos_2(message.headers)
 
 
 KeyPart = str | int | Part | WillPart | ReturnPart | None
@@ -166,8 +171,8 @@ class SessionRecord:
     """Offset, packet id, offset, and so on: restored messages that the client knows by an earlier cluster's ids."""
     has_left_group: bool = False
     """Whether its queue may have messages of a share group that it does not subscribe to."""
-    has_lowered_qos: bool = False
-    """Whether a share group's message may have been sent at QoS 2 although its subscription now has less."""
+    announced: tuple[int, ...] = ()
+    """The latest `SharesAnnounced`: no other unfinished message of a share group has been sent at QoS 2."""
     has_returned: bool = False
     """Whether it is offline, and has nothing more to return to share groups."""
     history: StoredHistory | None = None

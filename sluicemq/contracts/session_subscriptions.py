@@ -14,12 +14,21 @@ _FLOOR = 20  # bytes of an offset in JSON, at most
 
 
 def record_of(
-    client_id: str, node: str, wanted: Subscription, kind: str, *, online: bool = True
+    client_id: str,
+    node: str,
+    wanted: Subscription,
+    kind: str,
+    *,
+    online: bool = True,
+    queue: str | None = None,
 ) -> SubscriptionRecord:
-    """The log record of a subscription; raises `TopicError` for an invalid shared filter."""
+    """The log record of a subscription; raises `TopicError` for an invalid shared filter.
+
+    `queue` is the key under which a clean member gets its share group's messages.
+    """
     share = parse_share(wanted.filter)
     group, filter = (None, wanted.filter) if share is None else share
-    target = None
+    target = queue
     if kind == APPLICATION_KIND:
         target = application_suffix(client_id) if group is None else share_target(filter)
     return SubscriptionRecord(

@@ -32,7 +32,10 @@ RESERVED = 50_000
 """How many deliveries a dispatcher may make after a commit, and so the most that its successor repeats."""
 MEMBER = h.MEMBER
 """Header in `tbmq.msg.downlink.shared.<node>`: the recipient's client id."""
+MEMBER_QUEUE_PREFIX = "$member/"
+"""Of the keys in the persisted log that hold the messages of clean members. No client id begins with it."""
 _SEPARATOR = "\0"
+_QOS_2 = (h.QOS, b"2")
 _MOST_DIGITS = 20
 _CONNECTION_HEADERS = (h.CLIENT_ID, h.NODE, h.PROTOCOL)
 _QOS: dict[tuple[str, bytes | None], int] = {
@@ -45,6 +48,16 @@ RecordHeaders = Sequence[tuple[str, bytes | None]]
 def is_group(name: str) -> bool:
     """Whether a filter (in its canonical form), or the key of a record in the persisted log, is a share group's."""
     return name.startswith(SHARE_PREFIX)
+
+
+def member_queue(connection_id: str) -> str:
+    """The key of a clean member's queue. It is never used again, so no later session waits for its return."""
+    return MEMBER_QUEUE_PREFIX + connection_id
+
+
+def is_qos_2(headers: RecordHeaders) -> bool:
+    """Whether a message was published at QoS 2."""
+    return _QOS_2 in headers
 
 
 def is_of_dispatcher(source_partition: int) -> bool:

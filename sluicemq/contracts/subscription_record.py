@@ -18,6 +18,8 @@ DEVICE_KIND = "device"
 """A persistent client whose QoS 1 and 2 messages are queued in `tbmq.msg.persisted`."""
 APPLICATION_KIND = "app"
 """A persistent client whose QoS 1 and 2 messages are queued in its own Kafka topic."""
+CLAIM_KIND = "claim"
+"""A client that asks to join a share group. It has a `target` only if it is of the kind `app`, and no route."""
 CLAIMED, HELD = 0, 1
 """The `qos` of an exclusive filter's record: while it is claimed, and once the claim has won."""
 _PLAIN_DEVICE = re.compile(
@@ -49,10 +51,11 @@ class SubscriptionRecord:
     subscription_id: int | None = None
     """MQTT 5: the Subscription Identifier, 1 to 268,435,455."""
     kind: str = NODE_KIND
-    """What kind of subscriber it is: `NODE_KIND`, `DEVICE_KIND` or `APPLICATION_KIND`."""
+    """What kind of subscriber it is: `NODE_KIND`, `DEVICE_KIND`, `APPLICATION_KIND` or `CLAIM_KIND`."""
     target: str | None = None
     """For the kind `app`: the suffix of its Kafka topic (`kafka_topics.application_suffix`), or of the
-    shared-subscription topic (`application_shares.share_target`).
+    shared-subscription topic (`application_shares.share_target`). For a share group's member of the kind `node`: the
+    key of its queue (`shared_record.member_queue`), if the cluster has a session store.
     """
     online: bool = True
     """For a shared subscription: whether the client is connected and can receive the group's messages."""

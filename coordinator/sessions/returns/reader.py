@@ -12,7 +12,7 @@ from coordinator.forwarding.backlogs import Backlogs, Queue
 from coordinator.sessions.returns.state import Portion, Read
 from sluicemq.contracts.application_progress import offsets_of, unfinished
 from sluicemq.contracts.link.application_shares import parse_group
-from sluicemq.contracts.persisted_log import Repeats, is_below_qos_2
+from sluicemq.contracts.persisted_log import Repeats
 from sluicemq.contracts.persisted_record import Message, decode, encode_key
 from sluicemq.contracts.session_event import APPLICATION
 from sluicemq.contracts.shared_record import is_group
@@ -48,12 +48,12 @@ class QueueReader:
         if self._backlogs is None:
             yield from ((read, Portion()) for read in reads)
             return
-        by_client = {read.client_id: read for read in reads}
-        queues = self._backlogs.read_some(list(by_client))
+        by_key = {read.key: read for read in reads}
+        queues = self._backlogs.read_some(list(by_key))
         if any(queue.shared for queue in queues.values()):
             self._require_shares_topic()
-        for client_id, queue in queues.items():
-            yield by_client[client_id], _first_portion(by_client[client_id], queue)
+        for key, queue in queues.items():
+            yield by_key[key], _first_portion(by_key[key], queue)
 
     def read(self, read: Read) -> Portion:
         """The next portion of any other read.
@@ -77,7 +77,7 @@ class QueueReader:
         return portion
 
     def _of_device(self, read: Read, backlogs: Backlogs) -> Portion:
-        key = read.client_id
+        key = read.key
         wanted = read.wanted
         fetch = backlogs.messages
         floor = wanted.progress.floor
@@ -152,7 +152,7 @@ def _portion(read: Read, queue: Iterable[Message]) -> Portion:
     portion = Portion()
     size = 0
     is_unfinished = unfinished(wanted.progress)
-    sent = set(wanted.sent)
+    sent = set(read.session.sent if read.session else ())
     repeats = Repeats.from_json(wanted.progress.marks)
     for count, message in enumerate(queue):
         if count == PORTION or size > PORTION_BYTES:
@@ -168,9 +168,9 @@ def _portion(read: Read, queue: Iterable[Message]) -> Portion:
         if not is_group(group) or group in read.kept_groups or not is_unfinished(offset, group):
             continue
         size += message.memory_bytes
-        if offset in sent and read.session is not None:
+        if offset in sent:
             portion.sent.append(message)  # its next connection resends it [MQTT-4.4.0-1]
-        elif (offset in sent or wanted.is_sent_unknown) and not is_below_qos_2(message, wanted.below_qos_2):
+        elif wanted.may_have_sent(message):
             portion.sent.append(message)  # [MQTT-4.8.2-4], [MQTT-4.8.2-5]
         else:
             portion.returned.append(message)

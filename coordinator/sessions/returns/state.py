@@ -4,7 +4,8 @@ A `PendingReturn` is stored for the messages that a connection has declined, and
 An offline member needs none: its session says what was sent. A read counts only if what it was based on is unchanged.
 
 An ended DEVICE's queue is cleared only with its last return, because the sink then deletes it. The client's next
-persistent session would receive that queue, so its connection is not accepted before.
+persistent session would receive that queue, so its connection is not accepted before. A clean session's queue
+has a key of its own, so nobody waits for that.
 """
 
 from collections import OrderedDict
@@ -12,7 +13,15 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from coordinator.sessions.effects import Clear, Effect, Return, Store
-from sluicemq.contracts.application_progress import Progress, only, unfinished, with_completed, with_returned
+from sluicemq.contracts.application_progress import (
+    Progress,
+    covers,
+    only,
+    ranges_of,
+    unfinished,
+    with_completed,
+    with_returned,
+)
 from sluicemq.contracts.overflow import Overflow
 from sluicemq.contracts.persisted_record import Message
 from sluicemq.contracts.session_event import APPLICATION, DEVICE, QueuedLate, SharesDeclined, Subscription
@@ -24,10 +33,11 @@ from sluicemq.contracts.session_record import (
     progress_key,
     return_key,
 )
-from sluicemq.contracts.shared_record import is_group
+from sluicemq.contracts.shared_record import is_group, member_queue
 
 _MOST_SPANS = 2_000  # bounds the progress record; only mixed QoS after the loss of a node needs more
 _ENDED = "ended"  # the name of the entry for an ended DEVICE's whole queue
+_ANY_OFFSET = 1 << 62
 
 HasTaker = Callable[[str, str, str], bool]
 """Given a member, its group and its client type, whether another member can take its messages."""
@@ -49,6 +59,11 @@ class Read:
     offsets: Sequence[int] | None = None
     overflow: Overflow | None = None
     """Those of the last `Portion`."""
+
+    @property
+    def key(self) -> str:
+        """That of the queue."""
+        return self.wanted.queue or self.client_id
 
     @property
     def needs_listing(self) -> bool:
@@ -139,14 +154,9 @@ class ShareReturns:
 
     # events
 
-    def replaced(self, client_id: str, before: Subscription | None) -> Iterator[Effect]:
-        """One of a session's subscriptions may have been replaced or removed."""
-        if before is None or not is_group(before.filter):
-            return
-        now = self._subscriptions[client_id].get(before.filter)
-        if before.qos == 2 and (now is None or now.qos < 2):
-            yield self._store_session(client_id, replace(self._sessions[client_id], has_lowered_qos=True))
-        if now is None:
+    def removed(self, client_id: str, before: Subscription) -> Iterator[Effect]:
+        """One of a session's subscriptions may have been removed."""
+        if is_group(before.filter) and before.filter not in self._subscriptions[client_id]:
             yield self._left_group(client_id)
 
     def declined(self, client_id: str, event: SharesDeclined) -> Iterator[Effect]:
@@ -162,9 +172,10 @@ class ShareReturns:
             wanted = replace(only(offsets), returned=progress.returned if progress else ())
             pending = PendingReturn(
                 connection=session.connection,
-                client_type=session.client_type,
+                client_type=session.client_type if session.is_persistent else DEVICE,
                 progress=wanted,
                 end=offsets[-1] + 1,
+                queue=_clean_queue(session),
             )
             yield self.put(client_id, f"{session.connection}:{offsets[0]}", pending)
             if progress is not None:  # second, so that a backup finds them in one of the two
@@ -173,17 +184,27 @@ class ShareReturns:
                 yield self._left_group(client_id)
 
     def queued_late(self, client_id: str, event: QueuedLate) -> Iterator[Effect]:
-        """A dispatcher's messages may have arrived after the last read of a DEVICE's queue."""
-        if self.is_clearing(client_id):  # A new object, so that a read in progress does not count.
-            yield self.put(client_id, _ENDED, replace(self._pending[client_id][_ENDED]))
-        elif self._has_queue(client_id):
+        """A dispatcher's messages may have arrived after the last read of a DEVICE's or clean session's queue."""
+        queue = event.queue
+        name = queue or _ENDED
+        session = self._sessions.get(client_id)
+        is_in_use = (
+            session is not None and _clean_queue(session) == queue if queue else self._has_queue(client_id)
+        )
+        if (ended := self._pending.get(client_id, {}).get(name)) is not None:
+            yield self.put(
+                client_id, name, replace(ended)
+            )  # A new object, so that a read in progress does not count.
+        elif is_in_use:
             yield self._left_group(client_id)
         else:
-            yield self.put(client_id, _ENDED, PendingReturn("", DEVICE, Progress(0), has_ended=True))
+            yield self.put(
+                client_id, name, PendingReturn("", DEVICE, Progress(0), has_ended=True, queue=queue)
+            )
         # Those steps find whatever is still queued. An earlier session's end may have cleared the rest.
         if offsets := sorted(set(event.offsets)):
-            late = PendingReturn("", DEVICE, only(offsets), end=offsets[-1] + 1, has_ended=True)
-            yield self.put(client_id, f"late:{offsets[0]}", late)
+            late = PendingReturn("", DEVICE, only(offsets), end=offsets[-1] + 1, has_ended=True, queue=queue)
+            yield self.put(client_id, f"late:{queue}:{offsets[0]}", late)
 
     def ended(self, client_id: str, sent: tuple[int, ...] | None) -> Iterator[Effect]:
         """Call it before the session's state is deleted. Its queue stays until the entry is done."""
@@ -191,27 +212,34 @@ class ShareReturns:
         if (progress := self._progress.get(client_id)) is not None:
             name = session.connection
             client_type = APPLICATION
-        elif (
-            self._has_queue(client_id)
-            and self.may_have_messages(client_id)
-            and not self.is_clearing(client_id)
-        ):
-            name = _ENDED
+        elif not self.may_have_messages(client_id):
+            return
+        elif not session.is_persistent or (self._has_queue(client_id) and not self.is_clearing(client_id)):
+            name = _clean_queue(session) or _ENDED
             client_type = DEVICE
             progress = Progress(0)
         else:
             return
+        announced = session.announced
+        if sent is not None:
+            announced = ranges_of(offset for offset in sorted(sent) if covers(announced, offset))
         pending = PendingReturn(
             connection=session.connection,
             client_type=client_type,
             progress=progress,
             end=None,  # Return the whole queue.
-            sent=sent or (),
-            is_sent_unknown=sent is None,
-            below_qos_2=self._below_qos_2(client_id),
+            sent_at_qos_2=announced,
             has_ended=True,
+            queue=_clean_queue(session),
         )
         yield self.put(client_id, name, pending)
+
+    def ended_late(self, client_id: str, connection: str, floor: int) -> Iterator[Effect]:
+        """A lost node reports the end of a clean member, which it may have put back into its groups meanwhile."""
+        queue = member_queue(connection)
+        yield from self.queued_late(client_id, QueuedLate((), queue))
+        cleared = PendingReturn("", DEVICE, Progress(floor), end=_ANY_OFFSET, has_ended=True, queue=queue)
+        yield self.put(client_id, f"late:{queue}", cleared)
 
     def application_began(self, client_id: str, start: int) -> Iterator[Effect]:
         """A new session reads the topic from this offset, so that of an earlier one ends there."""
@@ -277,9 +305,7 @@ class ShareReturns:
             client_type=session.client_type,
             progress=progress or Progress(0),
             end=None,  # Return the whole queue.
-            sent=session.sent,
-            is_sent_unknown=session.is_sent_unknown,
-            below_qos_2=self._below_qos_2(client_id),
+            sent_at_qos_2=session.announced if session.is_sent_unknown else (),
         )
         return Read(client_id, wanted, None, session, progress, kept)
 
@@ -306,7 +332,7 @@ class ShareReturns:
             yield self.put(client_id, name, None)
             return
         yield Return(
-            client_id,
+            read.key,
             wanted.client_type,
             portion.returned,
             portion.sent,
@@ -318,7 +344,11 @@ class ShareReturns:
             yield self.put(client_id, name, rest.wanted)
             return
         yield self.put(client_id, name, None)
-        if name == _ENDED:
+        if name == wanted.queue:
+            yield Clear(
+                wanted.queue, is_leftovers=True
+            )  # whatever it still has is reported as late, and returns
+        elif name == _ENDED:
             yield Clear(client_id, is_leftovers=not wanted.connection)
             if self._has_queue(client_id):
                 yield from self._answer(client_id)
@@ -367,14 +397,13 @@ class ShareReturns:
             if is_group(subscription.filter)
         ]
 
-    def _below_qos_2(self, client_id: str) -> tuple[str, ...]:
-        if self._sessions[client_id].has_lowered_qos:
-            return ()
-        return tuple(subscription.filter for subscription in self._groups(client_id) if subscription.qos < 2)
-
     def _store_progress(self, client_id: str, progress: Progress) -> Store:
         self._progress[client_id] = progress
         return Store(progress_key(client_id), progress)
+
+
+def _clean_queue(session: SessionRecord) -> str:
+    return "" if session.is_persistent else member_queue(session.connection)
 
 
 def _rest(read: Read, portion: Portion) -> Read:

@@ -2,11 +2,17 @@
 
 The deliveries and the group's offsets are one transaction. Without a member the dispatcher leaves the group, and
 messages wait in the shared-subscription topic or go to other coordinators.
+
+This coordinator may learn late that a member's node is lost, or be that node. The session's owner writes the loss to
+the subscription log before it reads the member's topic, and waits for open transactions. So the members are checked in
+that log between the flush and the commit: either the owner finds a delivery, or the dispatcher chooses again.
 """
 
 import asyncio
 import logging
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import suppress
+from functools import partial
 from itertools import chain
 from typing import override
 
@@ -14,6 +20,8 @@ from coordinator.context import CoordinatorContext
 from coordinator.node_topics import node_topic
 from coordinator.shares.applications.dispatch import Delivery, GroupMessage, GroupPartition
 from coordinator.shares.applications.members import Member, Members
+from coordinator.shares.commits import MembersChangedError
+from coordinator.subscriptions.service import SubscriptionService
 from sluicemq.contracts import shared_record
 from sluicemq.contracts.application_shares import GroupDeduplication, consumer_group, share_target, source_of
 from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
@@ -41,6 +49,7 @@ class GroupDispatcher(GroupRole[GroupPartition]):
     def __init__(
         self,
         context: CoordinatorContext,
+        subscriptions: SubscriptionService,
         share: ShareFilter,
         members: Members,
         previous: GroupDispatcher | None,
@@ -70,6 +79,7 @@ class GroupDispatcher(GroupRole[GroupPartition]):
         self.worker: GroupWorker[GroupPartition] = GroupWorker(
             spec, self, previous.worker if previous else None
         )
+        self._view = subscriptions.view(self.worker.stopping.is_set)
         self.worker.start()
 
     @override
@@ -94,10 +104,8 @@ class GroupDispatcher(GroupRole[GroupPartition]):
             if not connected:
                 self.worker.stopping.set()  # the next member starts a new dispatcher
                 return
-            reachable = self._reachable(connected)
-            members = list(reachable)
-            chosen = [
-                Delivery(message, self._strategy.choose(message.origin, members))
+            messages = [
+                message
                 for partition in partitions
                 for message in _take(partition, batch.records[partition.number])
             ]
@@ -107,18 +115,44 @@ class GroupDispatcher(GroupRole[GroupPartition]):
                 )
                 for partition in partitions
             ]
-
-            def write(transaction: Transaction) -> None:
-                transaction.watch(self._context.destinations, chain.from_iterable(reachable.values()))
-                for delivery in chosen:
-                    self._write(transaction, delivery)
-
-            batch.commit(offsets, write)
+            while True:
+                with suppress(MembersChangedError):
+                    reachable = self._reachable(self._present(connected))
+                    batch.commit(offsets, partial(self._deliver, messages, reachable))
+                    break
         unreadable = 0
         for partition in partitions:
             unreadable += partition.unreadable
             partition.unreadable = 0
-        self._loop.call_soon_threadsafe(self._count, len(chosen), unreadable)
+        self._loop.call_soon_threadsafe(self._count, len(messages), unreadable)
+
+    def _present(self, members: Sequence[Member]) -> list[Member]:
+        """The members that the subscription log has. Without one, the messages wait."""
+        if not any(map(self._may_receive, members)):
+            self._view.catch_up()
+        if present := list(filter(self._may_receive, members)):
+            return present
+        raise KafkaNotReadyError("The members at this coordinator have left, or their node is lost")
+
+    def _may_receive(self, member: Member) -> bool:
+        return self._view.groups.may_receive(member.client_id, self._name)
+
+    def _deliver(
+        self,
+        messages: Sequence[GroupMessage],
+        reachable: dict[Member, tuple[KafkaTopic, KafkaTopic]],
+        transaction: Transaction,
+    ) -> None:
+        """Raises `MembersChangedError`."""
+        members = list(reachable)
+        transaction.watch(self._context.destinations, chain.from_iterable(reachable.values()))
+        for message in messages:
+            self._write(transaction, Delivery(message, self._strategy.choose(message.origin, members)))
+        if messages:
+            transaction.flush()
+            self._view.catch_up()
+            if not all(map(self._may_receive, members)):
+                raise MembersChangedError
 
     def _reachable(self, members: Sequence[Member]) -> dict[Member, tuple[KafkaTopic, KafkaTopic]]:
         """The members whose Kafka topics are available, with those topics (I11). Without one, the messages wait."""

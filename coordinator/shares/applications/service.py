@@ -12,7 +12,7 @@ from coordinator.services import Answer, Peer
 from coordinator.shares.applications.dispatcher import GroupDispatcher
 from coordinator.shares.applications.members import Member, Members
 from coordinator.shares.applications.start_offsets import StartOffsets
-from coordinator.subscriptions.groups import ShareGroups
+from coordinator.subscriptions.service import SubscriptionService
 from sluicemq.contracts.link.application_shares import (
     JoinShare,
     LeaveShare,
@@ -51,9 +51,9 @@ class _Edge:
 class ApplicationShares:
     """The coordinator's side of `sluicemq.contracts.link.application_shares`."""
 
-    def __init__(self, context: CoordinatorContext, groups: ShareGroups) -> None:
+    def __init__(self, context: CoordinatorContext, subscriptions: SubscriptionService) -> None:
         self._context = context
-        self._groups = groups
+        self._subscriptions = subscriptions
         self._offsets = StartOffsets(context.kafka, context.topics)
         self._loop = asyncio.get_running_loop()
         self._edges: defaultdict[Peer, _Edge] = defaultdict(_Edge)
@@ -84,7 +84,7 @@ class ApplicationShares:
         async def look_up() -> None:
             async with edge.threads:
                 # No barrier: a member that is too recent for this view has committed the offsets itself.
-                is_new = not self._groups.has_applications(query.group)
+                is_new = not self._subscriptions.groups.has_applications(query.group)
                 answer(
                     SharePrepared(await asyncio.to_thread(self._offsets.prepare, query.group, is_new=is_new))
                 )
@@ -117,7 +117,9 @@ class ApplicationShares:
         members.put((peer, request.connection_id), Member(request.client_id, request.qos, peer.node))
         if is_first:
             previous = self._dispatchers.get(group)
-            self._dispatchers[group] = GroupDispatcher(self._context, parse_group(group), members, previous)
+            self._dispatchers[group] = GroupDispatcher(
+                self._context, self._subscriptions, parse_group(group), members, previous
+            )
 
     def _leave(self, peer: Peer, query: LeaveShare, answer: Answer) -> None:
         left = partial(self._loop.call_soon_threadsafe, answer, ShareLeft())

@@ -10,6 +10,7 @@ from sluicemq.contracts.session_event import (
     ExchangesChanged,
     QueuedLate,
     SessionEvent,
+    SharesAnnounced,
 )
 from sluicemq.kafka_io.batching import Batcher
 
@@ -39,7 +40,7 @@ class SessionEvents:
             if isinstance(event, ExchangesChanged):
                 event, done = self._with_next_releases(event, done)
             self._link.append(
-                Log.SESSION_EVENTS,
+                Log.ANNOUNCEMENTS if isinstance(event, SharesAnnounced) else Log.SESSION_EVENTS,
                 client_id.encode(),
                 session_event.encode(event),
                 session_event.headers_of(event),

@@ -88,12 +88,20 @@ class SessionHandle:
     """Offsets of unacknowledged deliveries, in the persisted log or an APPLICATION's topic. None while those of the
     previous connection still apply."""
     is_sent_partial: bool = False
+    queue_floor: int | None = None
     """As in `ConnectionEnded`."""
     end_reason: str = ABANDONED
     """Why it ended, for presence. The default stays if it was never accepted."""
-    left_groups_below_qos_2: bool = False
+    announced: tuple[int, ...] = ()
     packet_ids: tuple[int, ...] = ()
     """As in its grant."""
+    clean_queue: str | None = None
+    """For a clean session that has joined a share group, the key of its queue in the persisted log."""
+
+    @property
+    def queue(self) -> str:
+        """The key of its records in the persisted log."""
+        return self.clean_queue or self.client_id
 
     def enter(self, phase: Phase) -> None:
         """Move to a phase that may follow the present one."""

@@ -12,6 +12,7 @@ from edge.gateway.connections.client_state import SessionFeed
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.context import EdgeContext
+from edge.gateway.delivery.announcements import Announcements
 from edge.gateway.delivery.read_ahead import DeliveryMemory
 from edge.gateway.delivery.requeuing import Requeuing
 from edge.gateway.delivery.sender import Sender
@@ -48,7 +49,11 @@ class Feeds[FeedT: SessionFeed]:
 
     def _sender(self, connection: Connection, log_name: str) -> Sender:
         find = partial(self._local.counting, connection)
-        return Sender(connection, log_name, self._counters, find, self._memory.writes, self._memory.decoder)
+        announcements = Announcements(connection, self._events, find)
+        memory = self._memory
+        return Sender(
+            connection, log_name, self._counters, find, memory.writes, memory.decoder, announcements
+        )
 
     def _requeuing(self, connection: Connection, declined: Callable[[Sequence[Message]], None]) -> Requeuing:
         holds = partial(self._local.holds, connection)

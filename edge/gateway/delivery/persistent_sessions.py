@@ -132,7 +132,8 @@ class PersistentSessions:
         return session
 
     def _feeds(self, connection: Connection) -> Devices | Applications | None:
-        if connection.handle is not None and connection.handle.client_type == APPLICATION:
+        handle = connection.handle
+        if handle is not None and handle.is_persistent and handle.client_type == APPLICATION:
             return self._applications
         return self._devices
 
@@ -144,7 +145,8 @@ def _has_used_qos_2(granted: Granted) -> bool:
         for change in (granted.history.changes if granted.history else ())
         for subscription in change.before
     )
-    return any(subscription.qos == 2 for subscription in (*granted.subscriptions, *earlier))
+    subscriptions = (*granted.subscriptions, *earlier)
+    return bool(granted.announced) or any(subscription.qos == 2 for subscription in subscriptions)
 
 
 def _is_open(connection: Connection) -> bool:

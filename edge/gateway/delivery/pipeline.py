@@ -61,6 +61,8 @@ class DeliveryPipeline:
             if context.has_store
             else None
         )
+        if devices is not None:
+            subscribing.share_claims.open_queue = devices.open_clean
         self._applications = Applications(context, local, deduplication, session_events, memory)
         self.sessions = PersistentSessions(
             subscribing, devices, self._applications, returning, config.mqtt_limits

@@ -1,4 +1,4 @@
-"""Declines the queued messages of share groups that a connected persistent client is no longer in.
+"""Declines the queued messages of share groups that a connected client is no longer in.
 
 The node only names them to the session's owner, which returns them to their groups. One that was sent stays with the
 client [MQTT-3.10.4-3], [MQTT-4.8.2-5].
@@ -12,12 +12,11 @@ from operator import attrgetter
 
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.session_events import SessionEvents
+from sluicemq.contracts.application_progress import covers
 from sluicemq.contracts.link.port import FENCED, Result
 from sluicemq.contracts.persisted_record import Message
 from sluicemq.contracts.session_event import MOST_DECLINED, SharesDeclined
-from sluicemq.formats import headers
-
-_QOS_1 = (headers.QOS, b"1")
+from sluicemq.contracts.shared_record import is_qos_2
 
 
 class Requeuing:
@@ -40,8 +39,9 @@ class Requeuing:
         """
         self.sent: Container[int] = ()
         """The offsets that earlier connections have sent."""
-        self.uncertain_end: float = 0
-        """Below this offset, a lost node may have sent any message."""
+        self.is_sent_unknown = False
+        """Whether a lost node may have sent whatever it had announced."""
+        self._announced = connection.handle.announced if connection.handle else ()
         self.pending: set[int] = set()
         """The offsets whose event is not durable yet."""
         self._connection = connection
@@ -75,7 +75,9 @@ class Requeuing:
     def _is_due(self, message: Message) -> bool:
         if not message.is_shared or self._holds(message.filter) or message.offset in self.sent:
             return False
-        return message.offset >= self.uncertain_end or _QOS_1 in message.headers
+        return not (
+            self.is_sent_unknown and is_qos_2(message.headers) and covers(self._announced, message.offset)
+        )
 
     def _written(self, unsent: deque[Message], messages: Sequence[Message], result: Result) -> None:
         if result == FENCED:  # the connection is about to end

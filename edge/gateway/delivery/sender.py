@@ -12,6 +12,7 @@ from msgspec import structs
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.drop_log import count_dropped
 from edge.gateway.connections.unsent import WRITE_BYTES
+from edge.gateway.delivery.announcements import Announcements
 from edge.gateway.delivery.decoding import Decoder, decode
 from edge.gateway.delivery.large_writes import Claim, LargeWrites
 from edge.gateway.delivery.taken_ids import TakenIds
@@ -35,7 +36,8 @@ log = logging.getLogger(__name__)
 
 _UNSUBSCRIBED = Subscription(2)
 """For a filter that the client has unsubscribed from since."""
-_LEFT_AT_QOS_1 = Subscription(1)
+_LEFT_GROUP = Subscription(1)
+"""For a share group that the client has left. An announced message keeps QoS 2."""
 _UNKNOWN = "-"  # placeholder topic when only PUBREL remains to be sent
 
 
@@ -66,6 +68,7 @@ class Sender:
         find: FindSubscriptions,
         writes: LargeWrites,
         decoder: Decoder,
+        announcements: Announcements,
     ) -> None:
         """Prepare to send.
 
@@ -76,6 +79,7 @@ class Sender:
             find: Looks up the client's subscriptions that match a message.
             writes: The node's.
             decoder: The node's.
+            announcements: The connection's.
         """
         self.connection = connection
         self.client_id = connection.client_id
@@ -84,6 +88,7 @@ class Sender:
         self._find = find
         self._writes = writes
         self._decoder = decoder
+        self.announcements = announcements
         self._is_writing = False
         """Whether it has begun the message of its claim."""
         self._unwritten = 0
@@ -95,6 +100,8 @@ class Sender:
         restored = by_offset(connection.handle.packet_ids if connection.handle else ())
         self.id_of = (lambda offset: restored.get(offset) or packet_id(offset)) if restored else packet_id
         """The packet id of the message at an offset."""
+        if connection.handle is not None and connection.handle.clean_queue is not None:
+            self.id_of = self._unused_id
         self.sends_positions = connection.handle is not None and connection.handle.is_integration
         self.is_waiting = False
         """Whether the next message needs one of the `reserved` ids."""
@@ -110,12 +117,6 @@ class Sender:
     def window(self) -> int:
         """The most messages in flight."""
         return self.connection.core.limits.maximum_in_flight
-
-    @property
-    def _left_group(self) -> Subscription:
-        """Stands for the subscription to a share group that the client has left."""
-        handle = self.connection.handle
-        return _LEFT_AT_QOS_1 if handle is not None and handle.left_groups_below_qos_2 else _UNSUBSCRIBED
 
     @property
     def has_room(self) -> bool:
@@ -139,6 +140,8 @@ class Sender:
 
         Without the message, the answer is yes if there may be one.
         """
+        if message is not None and message.is_shared and self.announcements.is_due(message):
+            return False
         return self._is_free(offset) or self._may_take_another_id(offset, message)
 
     def can_release(self, offset: int) -> bool:
@@ -163,6 +166,8 @@ class Sender:
         )
 
     def _may_be_qos_2(self, message: Message) -> bool:
+        if message.is_shared:
+            return self.announcements.has(message)
         if (QOS, b"2") not in message.headers:
             return False
         matching = self._find(None if message.is_copy else message.topic, message.filter)
@@ -174,6 +179,13 @@ class Sender:
         number = self.id_of(offset)
         while number in self.reserved or not self.connection.core.can_deliver_as(number):
             number = number - 1 or MAXIMUM_PACKET_ID
+        return number
+
+    def _unused_id(self, offset: int) -> int:
+        """A clean session resends nothing, so any id will do. The core chooses those of its other messages."""
+        number = packet_id(offset)
+        while number in self.reserved or self.connection.core.session.outbound.get(number) is not None:
+            number = number % MAXIMUM_PACKET_ID + 1
         return number
 
     def complete(self, offset: int, packet_id: int, pump: Callable[[], None]) -> Callable[[], None] | None:
@@ -258,7 +270,7 @@ class Sender:
         matching = self._find(None if message.is_copy else message.topic, message.filter)
         if not matching and message.is_shared:
             # No other member of the group will get it.
-            matching = {message.filter: self._left_group}
+            matching = {message.filter: _LEFT_GROUP}
         if not matching and not was_sent:
             self._counters.drop("dropped_unsubscribed", self.client_id)
             return None
@@ -267,7 +279,7 @@ class Sender:
         record, outgoing = self._decoder.decode(message, now) if is_broadcast else decode(message, now)
         is_own = record.client_id == self.client_id
         if (history := self.connection.history) is not None:
-            matching = _as_routed(history, message, matching, is_own, was_sent)
+            matching = _as_routed(history, message, matching, is_own)
         found = _merged(matching, message, is_own)
         if found is None and not was_sent:
             if matching and not is_own:  # it has subscribed again
@@ -275,11 +287,12 @@ class Sender:
             return None
         subscription, identifiers = found or (_UNSUBSCRIBED, ())
         qos = min(record.qos, subscription.qos) or (record.qos if was_sent else 0)
-        if not qos:
-            if not (record.qos and message.is_shared):
-                self._may_be_open = False
-                return None  # the basic downlink delivers it
-            qos = 1  # the dispatcher chose this path before the member lowered its QoS
+        if message.is_shared:
+            # The dispatcher may have chosen this path before the member lowered its QoS to 0.
+            qos = 2 if self.announcements.has(message) else 1
+        elif not qos:
+            self._may_be_open = False
+            return None  # the basic downlink delivers it
         if qos == 2 and earlier in _UNCERTAIN and self._uncertain_sent < self.window:
             # Any number of lost PUBACKs can precede an open exchange. If it were dropped, the client would keep its
             # packet id and ignore the next message with that id.
@@ -324,12 +337,11 @@ def _as_routed(
     message: Message,
     current: Mapping[str, Subscription],
     is_own: bool,
-    was_sent: bool,
 ) -> Mapping[str, Subscription]:
     """A replacement must neither drop nor alter the queued messages [MQTT-3.8.4-4]."""
     # The ids of retained copies and shared messages do not show whether they precede a change. A copy's record
     # already has at most the QoS of its SUBSCRIBE.
-    if message.is_copy or (was_sent and message.is_shared):
+    if message.is_copy:
         earlier = history.highest_qos(message.filter)
         return {
             filter: replace(subscription, qos=max(subscription.qos, earlier))

@@ -219,7 +219,7 @@ class Clients:
         handle.enter(Phase.CONNECTED)
         handle.session_present = answer.session_present
         handle.packet_ids = answer.packet_ids
-        handle.left_groups_below_qos_2 = answer.left_groups_below_qos_2
+        handle.announced = answer.announced
         handle.sent = None if answer.is_sent_unknown or answer.sent else ()
         if answer.session_present:
             handle.is_persistent = True  # its queue is served even if the expiry is now 0
@@ -389,6 +389,7 @@ class Clients:
             is_sent_partial=handle.is_sent_partial,
             history=_stored_history(self._registry[handle]),
             reason=handle.end_reason,
+            queue_floor=handle.queue_floor,
         )
         self._send(handle, ended)
         self.remove(handle)
@@ -485,7 +486,7 @@ class Clients:
             connection.settled = None
             written("publishes")
 
-        if not handle.is_persistent:
+        if not handle.is_persistent and handle.clean_queue is None:
             written("acknowledgements")
         elif (sent := self._delivery.detach(connection, partial(written, "acknowledgements"))) is not None:
             handle.sent = tuple(sent)

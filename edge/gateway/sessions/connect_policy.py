@@ -14,9 +14,10 @@ from edge.mqtt.reason_codes import ReasonCode
 from sluicemq.contracts.integration_session import CONNECT_PROPERTY
 from sluicemq.contracts.publish_record import connection_headers
 from sluicemq.contracts.session_event import APPLICATION
-from sluicemq.contracts.shared_record import is_group
+from sluicemq.contracts.shared_record import MEMBER_QUEUE_PREFIX
 from sluicemq.formats.mount_points import TENANT_ID_PREFIX, is_too_long
 from sluicemq.formats.system_topics import is_bridge_state
+from sluicemq.formats.topics import SHARE_PREFIX
 
 log = logging.getLogger(__name__)
 
@@ -103,7 +104,9 @@ def _will(connection: Connection, packet: Connect) -> Publish | None:
 def _rejection(connection: Connection, packet: Connect, will: Publish | None) -> ReasonCode | None:
     if packet.properties.authentication_method is not None and connection.authentication_data is None:
         return ReasonCode.BAD_AUTHENTICATION_METHOD  # [MQTT-4.12.0-1]
-    if is_group(packet.client_id):  # a share group's parked messages are stored under such a key
+    if packet.client_id.startswith(
+        (SHARE_PREFIX, MEMBER_QUEUE_PREFIX)
+    ):  # share groups' messages have such keys
         return ReasonCode.CLIENT_IDENTIFIER_NOT_VALID
     if connection.mount is None and packet.client_id.startswith(TENANT_ID_PREFIX):
         connection.core.end_detail = f"client ids that begin with {TENANT_ID_PREFIX} are those of tenants"

@@ -9,7 +9,10 @@ from collections.abc import Iterable, Mapping
 
 from edge.gateway.connections.connection import Connection
 from edge.gateway.publish.rewriting import TOO_LONG
+from edge.gateway.subscriptions.writer import kind_of
 from edge.mqtt.reason_codes import ReasonCode, code_name
+from sluicemq.contracts.shared_record import is_group
+from sluicemq.contracts.subscription_record import APPLICATION_KIND
 from sluicemq.formats.mount_points import is_too_long
 from sluicemq.formats.system_topics import BRIDGES, PRESENCE, SYSTEM_PREFIX, reaches_clients
 from sluicemq.formats.topics import overlaps, parse_exclusive, parse_share
@@ -61,6 +64,12 @@ def refusal_reason(connection: Connection, filter: str, reason_code: int) -> str
     """Why a filter was refused, for the log and the client's page."""
     if is_too_long(filter):
         return TOO_LONG
+    if reason_code == ReasonCode.IMPLEMENTATION_SPECIFIC_ERROR and is_group(filter):
+        if kind_of(connection) == APPLICATION_KIND:
+            return (
+                f"{code_name(reason_code)} (the filter has no Kafka topic, or other clients are in the group)"
+            )
+        return f"{code_name(reason_code)} (persistent APPLICATIONs are in the group)"
     if (
         reason_code == ReasonCode.NOT_AUTHORIZED
         and connection.login.credentials

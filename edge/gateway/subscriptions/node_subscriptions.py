@@ -22,6 +22,7 @@ from edge.gateway.subscriptions.packet_handler import Answer, PacketHandler
 from edge.gateway.subscriptions.quota import SubscriptionQuota
 from edge.gateway.subscriptions.registry import Registry, is_application_share
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
+from edge.gateway.subscriptions.share_claims import ShareClaims
 from edge.gateway.subscriptions.share_members import ShareMembers
 from edge.gateway.subscriptions.transitions import Transitions
 from edge.gateway.subscriptions.work_queue import Done, WorkQueues, slices
@@ -69,6 +70,7 @@ class NodeSubscriptions:
         self._exclusive = Exclusive(
             link, registry, writer, self._revoke, is_enabled=config.exclusive_subscriptions
         )
+        self.share_claims = ShareClaims(link, registry, writer)
         denied = DeniedFilters(config.denied_filters, config.denied_reason)
         self._floors = SubscriptionFloors(link, offsets)
         self._transitions = Transitions(registry, writer, self._floors)
@@ -77,6 +79,7 @@ class NodeSubscriptions:
             registry,
             writer,
             self._exclusive,
+            self.share_claims,
             denied,
             self._floors,
             self._transitions,

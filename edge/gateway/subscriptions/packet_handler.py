@@ -25,12 +25,13 @@ from edge.gateway.subscriptions.authorization import (
 )
 from edge.gateway.subscriptions.exclusive import Exclusive, unwrapped
 from edge.gateway.subscriptions.floors import SubscriptionFloors
-from edge.gateway.subscriptions.registry import Registry, is_application_share
+from edge.gateway.subscriptions.registry import Registry
 from edge.gateway.subscriptions.retained.reading import FilterLookup
 from edge.gateway.subscriptions.retained.service import PendingPacket
+from edge.gateway.subscriptions.share_claims import ShareClaims
 from edge.gateway.subscriptions.transitions import Transitions
 from edge.gateway.subscriptions.work_queue import Blocking, Done, WorkQueues, slices
-from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter
+from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter, kind_of
 from edge.mqtt import packets
 from edge.mqtt.reason_codes import FAILURE, ReasonCode
 from edge.mqtt.states import State
@@ -39,6 +40,7 @@ from sluicemq.contracts.client_activity import SUBSCRIBE
 from sluicemq.contracts.link.port import Result
 from sluicemq.contracts.session_subscriptions import ended_together
 from sluicemq.contracts.shared_record import is_group
+from sluicemq.contracts.subscription_record import DEVICE_KIND
 from sluicemq.formats.mount_points import MountPoint, is_too_long
 from sluicemq.formats.topics import is_exclusive, parse_exclusive
 from sluicemq.telemetry.counters import Counters
@@ -92,6 +94,7 @@ class PacketHandler:
         registry: Registry,
         writer: SubscriptionWriter,
         exclusive: Exclusive,
+        share_claims: ShareClaims,
         denied: DeniedFilters,
         floors: SubscriptionFloors,
         transitions: Transitions,
@@ -103,6 +106,7 @@ class PacketHandler:
         self._retained = registry.retained
         self._writer = writer
         self._exclusive = exclusive
+        self._share_claims = share_claims
         self._denied = denied
         self._floors = floors
         self._transitions = transitions
@@ -169,21 +173,22 @@ class PacketHandler:
         self._apply_quota(connection, [part for part in parts if not part.request.by_administrator])
         filters = _accepted(parts)
         withhold_client_topics(connection, filters)
-        groups = [filter for filter in filters if is_application_share(connection, filter)]
+        groups = [filter for filter in filters if is_group(filter)]
         claims = [filter for filter in filters if is_exclusive(filter)]
         awaited = {known for part in parts if (known := part.request.floors_known) and not known.is_set()}
 
         async def look_up_first() -> None:
-            rejected = await self._registry.shares.prepare(groups) | await self._exclusive.claim(
-                connection, claims
-            )
+            rejected = await self._exclusive.claim(connection, claims)
             for known in awaited:
                 await known.wait()
+            rejected |= await self._share_claims.claim(connection, groups)
             for part in parts:
                 part.reject(rejected)
             self._add_all(connection, parts, done)
 
-        if (groups or claims or awaited) and connection.core.state is not State.CLOSED:
+        is_open = connection.core.state is not State.CLOSED
+        outlives_connection = bool(groups) and kind_of(connection) == DEVICE_KIND
+        if (groups or claims or awaited) and (is_open or outlives_connection):
             return look_up_first()
         for part in parts:  # lookups for a closed connection would delay the client's next one
             part.reject(dict.fromkeys(groups + claims, ReasonCode.UNSPECIFIED_ERROR))

@@ -42,8 +42,6 @@ class Transitions:
         """
         if not connection.is_persistent:
             return _at_once
-        if connection.handle is not None and _has_group_at_qos_2(before):
-            connection.handle.left_groups_below_qos_2 = False
         current = partial(self._registry.get, connection)
         before = {
             name: subscription
@@ -135,10 +133,6 @@ def _may_resend(connection: Connection) -> bool:
     """Whether it has deliveries in flight, or has inherited some that it may not have sent again yet."""
     has_inherited = connection.handle is not None and connection.handle.sent is None
     return bool(connection.core.in_flight) or has_inherited
-
-
-def _has_group_at_qos_2(versions: Versions) -> bool:
-    return any(old is not None and old.qos == 2 and is_group(filter) for filter, old in versions.items())
 
 
 def _is_change(filter: str, old: Subscription | None, new: Subscription | None) -> bool:

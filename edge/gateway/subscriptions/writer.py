@@ -1,6 +1,7 @@
 """Writes subscription changes to `tbmq.client.subscriptions` and to the session's owner."""
 
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from functools import partial
 
 from edge.gateway.connections.connection import Connection
@@ -12,7 +13,8 @@ from sluicemq.contracts.link.port import FENCED, Done, Link, Log, Result
 from sluicemq.contracts.link.subscriptions import checksum_of
 from sluicemq.contracts.session_event import APPLICATION, SessionEvent, Subscribed, Subscription, Unsubscribed
 from sluicemq.contracts.session_subscriptions import portions_of, record_of
-from sluicemq.contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, NODE_KIND
+from sluicemq.contracts.shared_record import is_group
+from sluicemq.contracts.subscription_record import APPLICATION_KIND, CLAIM_KIND, DEVICE_KIND, NODE_KIND
 from sluicemq.formats.topics import is_exclusive
 
 
@@ -79,6 +81,13 @@ class SubscriptionWriter:
         """Write a subscription's record."""
         self._append(connection, subscription.filter, self._value(connection, subscription, online), done)
 
+    def claim_group(self, connection: Connection, group: str, done: Done) -> None:
+        """Write the claim that precedes a shared subscription's record."""
+        record = record_of(connection.client_id, self._node, Subscription(group), kind_of(connection))
+        self._append(
+            connection, group, subscription_record.encode_value(replace(record, kind=CLAIM_KIND)), done
+        )
+
     def checksum(self, connection: Connection, subscription: Subscription) -> int:
         """The checksum of the value that `put` would write."""
         return checksum_of(self._value(connection, subscription, True))
@@ -103,14 +112,15 @@ class SubscriptionWriter:
             self._send_history(connection, [done])
 
     def report_claim(self, connection: Connection, claim: Subscription, done: Done) -> None:
-        """Notify the owner of an exclusive filter, which it tracks even for a clean session."""
+        """Notify the owner of an exclusive filter or a share group, which it tracks even for a clean session."""
         self._report(connection, Subscribed(self._node, connection.id, (claim,)), done)
 
     def report_removed(
         self, connection: Connection, removed: Sequence[str], expect: Callable[[], Done]
     ) -> None:
         """Notify the owner of one batch of removed filters, if it tracks any of them."""
-        if removed and (kind_of(connection) != NODE_KIND or any(map(is_exclusive, removed))):
+        is_tracked = any(is_exclusive(filter) or is_group(filter) for filter in removed)
+        if removed and (kind_of(connection) != NODE_KIND or is_tracked):
             self._report(connection, Unsubscribed(self._node, connection.id, tuple(removed)), expect())
 
     def when_written(self, client_id: str, written: Callable[[], None]) -> None:
@@ -118,7 +128,10 @@ class SubscriptionWriter:
         self._in_flight.when_none(client_id, written)
 
     def _value(self, connection: Connection, subscription: Subscription, online: bool) -> bytes:
-        record = record_of(connection.client_id, self._node, subscription, kind_of(connection), online=online)
+        kind = kind_of(connection)
+        handle = connection.handle
+        queue = handle.clean_queue if handle and kind == NODE_KIND and is_group(subscription.filter) else None
+        record = record_of(connection.client_id, self._node, subscription, kind, online=online, queue=queue)
         return subscription_record.encode_value(record)
 
     def _send_history(self, connection: Connection, callbacks: list[Callable[[], None]]) -> None:

@@ -28,6 +28,18 @@ class GetPersistedPartitions(Query[PersistedPartitions], frozen=True):
     """Asked before an edge attaches its first client."""
 
 
+class QueueStart(Event, frozen=True):
+    """The present end of the queue's partition."""
+
+    offset: int
+
+
+class GetQueueStart(Query[QueueStart], frozen=True):
+    """Asked for a key that has no records yet. The edge then attaches it with a `Resume`, which loads no backlog."""
+
+    key: ClientId
+
+
 class Resume(msgspec.Struct, frozen=True, array_like=True):
     """Where a connection continues on a new stream."""
 

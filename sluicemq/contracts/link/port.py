@@ -20,6 +20,8 @@ class Log(StrEnum):
     """The cluster-wide topics that an edge contributes to. Records have the format of the topic."""
 
     SESSION_EVENTS = "session"
+    ANNOUNCEMENTS = "announcement"
+    """The session events that precede a share group's QoS 2 deliveries. Always fenced, so an owner has them all."""
     SUBSCRIPTIONS = "subscription"
     ACKNOWLEDGEMENTS = "acknowledgement"
     DISCARDS = "discard"

@@ -42,7 +42,7 @@ def checksum_of(value: bytes) -> int:
 
 
 class Holder(StrEnum):
-    """Who holds an exclusive filter."""
+    """Who holds an exclusive filter, or which kind of client a share group's name."""
 
     CLAIMANT = "claimant"
     OTHER = "other"

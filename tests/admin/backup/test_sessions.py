@@ -36,7 +36,11 @@ def test_the_owner_learns_of_a_former_groups_messages(filter, has_left):
 
 
 def test_a_lowered_qos_is_remembered():
-    record = restored(Session("worker", "DEVICE", 5, 60, 1, 2, has_lowered_qos=True))
+    record = restored(
+        Session("worker", "DEVICE", 5, 60, 1, 2, has_lowered_qos=True),
+        Queued("t", "$share/g/t", b"", [], packet_id=7),
+    )
+    assert len(record.announced) == 2
     assert StoredSession("worker", record, []).entry([], {}, 3).has_lowered_qos
 
 

@@ -15,7 +15,7 @@ class Excuse(StrEnum):
     QOS_0_FAILURE = "QoS 0 during a failure"
     LIMIT = "above the queue's limit"
     EXPIRED = "expired before it could be delivered"
-    MEMBER_LOST = "clean member on a lost node"
+    MEMBER_LOST = "QoS 2 sent to a member on a lost node"
     MEMBER_LEFT = "QoS 2 sent to a clean member that left"
     LEFT_OR_LIMIT = "sent to a clean member that left, or above the limit"
     KEPT = "kept by a member during a failure"

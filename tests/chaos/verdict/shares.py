@@ -103,7 +103,9 @@ def _dispatched_again(
 def _ending_with_members(
     evidence: Evidence, group: Group, message: Message, copies: Copies, dispatching: Clock
 ) -> Iterator[Cause]:
-    """The members that may have had a message when their sessions ended or their nodes went."""
+    """The members that may have been sent a message at QoS 2 when their sessions ended or their nodes went."""
+    if message.qos < 2:
+        return
     history, sent_at = evidence.history, message.sent_at
     later = (
         copies.get((message.topic, published.number))
@@ -121,16 +123,14 @@ def _ending_with_members(
         for candidate in group.members
         if candidate.ended_at < NEVER and candidate.connections[-1].opened_at <= until
     ]
-    for member in (member for member in ended if message.qos == 2 or not member.is_persistent):
+    for member in ended:
+        if not any(change.qos == 2 for change in member.changes):
+            continue
         connection = member.connections[-1]
         for failure in evidence.health.outages(sent_at, until, connection.node):
             if failure.reaches(connection.opened_at, connection.ended_at + RECENT):
-                exposed = group.deadlines.exposed(failure.began_at, failure.over_at)
-                yield Cause.of_failure(Excuse.MEMBER_LOST, failure, group.name, exposed)
-    for member in ended:
-        connection = member.connections[-1]
-        is_qos_2 = message.qos == 2 and any(change.qos == 2 for change in member.changes)
-        if is_qos_2 and connection.ended_at < until and sent_at < connection.closed_at + CLOSING:
+                yield Cause.of_failure(Excuse.MEMBER_LOST, failure, member.client, history.window(member))
+        if connection.ended_at < until and sent_at < connection.closed_at + CLOSING:
             yield Cause.of_end(
                 Excuse.MEMBER_LEFT, member, connection, history.window(member)
             )  # [MQTT-4.8.2-5]

@@ -146,8 +146,8 @@ FAULTS = {
         edits=[
             Edit(
                 "coordinator.sessions.returns.state:ShareReturns.ended",
-                "and self.may_have_messages(client_id)",
-                "and False",
+                "not self.may_have_messages(client_id)",
+                "True",
             )
         ],
         violates={Guarantee.NO_LOSS},

@@ -126,7 +126,7 @@ class ApplicationFeed:
         self._requeuing: Requeuing | None = requeuing
         self._ahead.requeuing = requeuing
         requeuing.sent = self._sent_before
-        requeuing.uncertain_end = start.replay_end if start.sent is None else 0
+        requeuing.is_sent_unknown = start.sent is None
 
     @property
     def is_sent_partial(self) -> bool:
@@ -258,6 +258,8 @@ class ApplicationFeed:
             else:
                 self._drop(message)
                 self._refund(message.offset)
+        if self._unsent and self._unsent[0].is_shared and self._timer is None:
+            self._sender.announcements.announce(self._unsent)
         if not self._ahead.is_suspended or (self._in_flight_bytes < IN_FLIGHT_BYTES and self._timer is None):
             self._ahead.pumped(self._sender, has_sent=len(self._unsent) < queued)
         self._sender.connection.changed()

@@ -68,6 +68,11 @@ class Buffer:
         self._bytes = 0
         self._freed_messages = self._freed_bytes = 0
 
+    def begin_empty(self, offset: int) -> None:
+        """Before `attach`: the queue has no records before this offset, so there is no backlog to load."""
+        self.backlog = BacklogSummary(-1, [], offset, {})
+        self.complete = self._next_offset = offset
+
     def attach(self, complete: int, payload_cache: int) -> tuple[Attach, Credit]:
         """The commands that attach it to a new stream; `complete` is from the last page of the previous one."""
         resume = None

@@ -1,4 +1,4 @@
-"""Starts and ends delivery to persistent DEVICEs."""
+"""Starts and ends delivery from the persisted log: to persistent DEVICEs, and to clean members of share groups."""
 
 import asyncio
 from collections.abc import Callable, Collection, Sequence
@@ -15,8 +15,12 @@ from edge.gateway.delivery.devices.streams import Streams
 from edge.gateway.delivery.devices.turns import Turns
 from edge.gateway.delivery.feeds import Feeds
 from edge.gateway.delivery.read_ahead import DeliveryMemory, read_ahead_limits
+from edge.gateway.link.replies import ask
 from edge.gateway.matching.local import LocalSubscriptions
+from edge.mqtt.states import State
+from sluicemq.contracts.link.forwarding import GetQueueStart
 from sluicemq.contracts.persisted_record import Message
+from sluicemq.contracts.shared_record import member_queue
 
 _CONFIRMATION_TIMEOUT = 2.0  # seconds; without a forwarder, a client still gets its CONNACK
 
@@ -33,6 +37,7 @@ class Devices(Feeds[Feed]):
         memory: DeliveryMemory,
     ) -> None:
         super().__init__(context, local, events, memory)
+        self._context = context
         self._streams = streams
         self._topic = context.config.topics.persisted
         self._limits = read_ahead_limits(context.config.max_queued, context.config.max_queued_bytes)
@@ -44,9 +49,28 @@ class Devices(Feeds[Feed]):
 
     def open(self, connection: Connection, sent_at_qos_2: tuple[int, ...] | None = ()) -> None:
         """Request the messages of a client that has been granted its session. See `Buffer` for the offsets."""
+        buffer = self._new_buffer(connection, connection.client_id, sent_at_qos_2)
+        self._streams.attach(buffer, partial(self._changed, connection))
+
+    async def open_clean(self, connection: Connection) -> None:
+        """In place of `open` and `attach`, give a clean session a queue for share groups, unless it has one."""
+        handle = connection.handle
+        # A spooling edge can start before it knows whether the cluster has a store.
+        if handle is None or handle.clean_queue is not None or not self._context.has_store:
+            return
+        key = member_queue(handle.id)
+        start = await ask(self._link, GetQueueStart(key))
+        if connection.core.state is not State.CLOSED:
+            handle.clean_queue = key
+            buffer = self._new_buffer(connection, key, ())
+            buffer.begin_empty(start.offset)
+            self._streams.attach(buffer, partial(self._changed, connection))
+            self.attach(connection)
+
+    def _new_buffer(self, connection: Connection, key: str, sent_at_qos_2: tuple[int, ...] | None) -> Buffer:
         window = connection.core.limits.maximum_in_flight
         buffer = self._buffers[connection] = Buffer(
-            connection.client_id,
+            key,
             next(self._attachments),
             *self._limits,
             window,
@@ -55,7 +79,7 @@ class Devices(Feeds[Feed]):
             sent_at_qos_2,
             has_connack=connection.handle is not None and connection.handle.is_provisional,
         )
-        self._streams.attach(buffer, partial(self._changed, connection))
+        return buffer
 
     def when_confirmed(self, connection: Connection, ready: Callable[[], None]) -> None:
         """Call back after the forwarder's first page, or a timeout."""
@@ -92,6 +116,8 @@ class Devices(Feeds[Feed]):
             waiting[1].cancel()
         if buffer := self._buffers.pop(connection, None):
             self._streams.detach(buffer)
+            if connection.handle is not None and connection.handle.clean_queue is not None:
+                connection.handle.queue_floor = min(buffer.sizes, default=buffer.complete)
         feed = self._remove(connection)
         if feed is not None and connection.handle is not None:
             connection.handle.is_sent_partial = feed.is_sent_partial

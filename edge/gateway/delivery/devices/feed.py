@@ -4,7 +4,6 @@ Nothing is queued in the MQTT core: a message stays in the buffer until the wind
 packet id is free.
 """
 
-import math
 from collections.abc import Callable, Collection
 from itertools import islice
 
@@ -42,7 +41,7 @@ class Feed:
         self._releases = buffer.releases
         self._requeuing = buffer.ahead.requeuing = requeuing
         requeuing.sent = self._sent_before
-        requeuing.uncertain_end = math.inf if sent is None else 0
+        requeuing.is_sent_unknown = sent is None
 
     @property
     def is_sent_partial(self) -> bool:
@@ -56,7 +55,6 @@ class Feed:
         unsent = self._buffer.unsent
         if backlog is None:
             return
-        self._requeuing.uncertain_end = min(self._requeuing.uncertain_end, backlog.end)
         self._requeuing.sweep(unsent)
         releases = len(self._releases)
         while self._releases and sender.can_release(self._releases[0]):
@@ -79,6 +77,8 @@ class Feed:
                     earlier = Earlier.PROBABLY_SENT
             if not sender.send(message, earlier):
                 self._drop(message)
+        if unsent and unsent[0].is_shared:
+            sender.announcements.announce(unsent)
         if sender.is_waiting:
             self._acknowledgements.hurry()
         has_sent = len(unsent) < queued

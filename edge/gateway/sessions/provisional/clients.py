@@ -338,6 +338,7 @@ class SpoolingClients:
         is_unknown_to_owner = handle.phase is Phase.REQUESTED and not handle.is_requested
         has_lost_state = not is_unknown_to_owner and (
             handle.is_persistent
+            or handle.clean_queue is not None
             or connection.will is not None
             or core.has_unconfirmed_changes
             or self._has_subscriptions(connection)

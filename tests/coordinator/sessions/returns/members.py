@@ -19,7 +19,7 @@ from coordinator.subscriptions.tombstones import RecentTombstones
 from edge.gateway.delivery.applications.reading import Reading, RecordKind
 from edge.gateway.delivery.requeuing import Requeuing
 from sluicemq.contracts import persisted_record, session_event
-from sluicemq.contracts.application_progress import Progress
+from sluicemq.contracts.application_progress import Progress, ranges_of
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.link.port import Result
 from sluicemq.contracts.persisted_log import PartitionFold
@@ -31,6 +31,7 @@ from sluicemq.contracts.session_event import (
     ApplicationProgress,
     ConnectionEnded,
     ConnectRequested,
+    SharesAnnounced,
     Subscribed,
     Unsubscribed,
 )
@@ -55,6 +56,7 @@ class Connection:
         self.world, self.client_id, self.id = world, client_id, f"c{next(world.numbers)}"
         self.granted, self.reading, self.is_open, self.is_member = None, None, True, False
         self.events, self.unsent, self.in_flight, self.position = deque(), deque(), {}, 0
+        self.handle = None
         self.requeuing = Requeuing(self, self, lambda _: self.is_member, self._declined)
         world.event(client_id, ConnectRequested("n", "boot", self.id, clean_start, NEVER, 5, world.kind, 0))
 
@@ -71,7 +73,6 @@ class Connection:
     def resume(self, granted):
         self.granted, self.requeuing.sent = granted, set(granted.sent)
         end = len(self.world.log_of(self.client_id))
-        self.requeuing.uncertain_end = end if granted.is_sent_unknown else 0
         if self.world.kind == APPLICATION:
             self.reading = Reading(granted.application or Progress(end))
             self._report()
@@ -97,12 +98,13 @@ class Connection:
         while self.unsent and len(self.in_flight) < WINDOW:
             message = self.unsent.popleft()
             self.in_flight[message.offset] = message
+        if self.in_flight and self.world.share.qos == 2:
+            self.send(self.client_id, SharesAnnounced(self.id, ranges_of(self.in_flight)))
 
     def close(self, expiry):
         self.is_open, sent = False, (*self.in_flight, *self.requeuing.sent)
-        is_partial = bool(self.unsent) and self.unsent[0].offset < self.requeuing.uncertain_end
         self._announce(online=False)
-        ended = ConnectionEnded("n", "boot", self.id, expiry, 0, sent=sent, is_sent_partial=is_partial)
+        ended = ConnectionEnded("n", "boot", self.id, expiry, 0, sent=sent)
         self.send(self.client_id, ended)
         self.flush()
 

@@ -22,7 +22,7 @@ GROUP = "$share/g/t"
 class Coordinator:
     def __init__(self):
         self.services, self.kafka, self.topics, self.dispatchers = Services(), None, KafkaTopics(), []
-        service.ApplicationShares(self, ShareGroups())
+        service.ApplicationShares(self, SimpleNamespace(groups=ShareGroups()))
 
     def edge(self, node="edge1"):
         link = FakeLink(self.services, node=node, is_remote=True)
@@ -39,7 +39,7 @@ class Coordinator:
 
 @pytest.fixture
 async def coordinator(monkeypatch):
-    def dispatcher(context, _share, members, _previous):
+    def dispatcher(context, _subscriptions, _share, members, _previous):
         worker = SimpleNamespace(stopping=threading.Event())
         context.dispatchers.append(SimpleNamespace(members=members, worker=worker))
         return context.dispatchers[-1]

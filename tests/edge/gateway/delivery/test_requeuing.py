@@ -7,12 +7,21 @@ import pytest
 from edge.gateway.connections.session_handle import SessionHandle
 from edge.gateway.matching.local import Subscription
 from sluicemq.contracts.link.port import Result
+from sluicemq.contracts.session_event import SharesAnnounced
 from sluicemq.contracts.shared_record import SOURCES
 from tests.coordinator.forwarding.conftest import world  # noqa: F401
 from tests.coordinator.forwarding.harness import Edge
 from tests.edge.gateway.delivery.devices.client import message_headers
 
 GROUP = "$share/g/a"
+
+
+class AnnouncingEdge(Edge):
+    def send(self, client_id, event, done):
+        if isinstance(event, SharesAnnounced):
+            asyncio.get_running_loop().call_soon(done, Result())
+        else:
+            super().send(client_id, event, done)
 
 
 class Member:
@@ -26,9 +35,9 @@ class Member:
             self.world.append(b"c", b"job %d" % at, message_headers((SOURCES, at), qos, filter=group))
         return [b"job %d" % at for at in offsets]
 
-    async def connect(self, *groups, sent=()):
+    async def connect(self, *groups, sent=(), announced=()):
         self.edge.open(receive_maximum=2)
-        self.edge.client.handle = SessionHandle("c")
+        self.edge.client.handle = SessionHandle("c", announced=announced)
         for group in groups:
             self.edge.local.add(self.edge.client, group, Subscription(2))
         self.edge.devices.attach(self.edge.client, sent)
@@ -40,7 +49,7 @@ class Member:
 
 @pytest.fixture
 async def member(world):  # noqa: F811
-    return Member(Edge(world))
+    return Member(AnnouncingEdge(world))
 
 
 @pytest.mark.integration
@@ -68,8 +77,8 @@ async def test_a_job_that_is_being_declined_at_the_disconnect_does_not_count_as_
 
 
 async def test_qos_2_that_a_lost_node_may_have_sent_stays(member):
-    uncertain, repeatable = member.assign(4, qos=2), member.assign(2)
-    await member.connect(sent=None)
+    uncertain, repeatable = member.assign(4, qos=2), member.assign(2) + member.assign(2, qos=2)
+    await member.connect(sent=None, announced=(0, 4))
     later = member.assign(2, qos=2)
     assert await member.edge.drain() == uncertain
     assert member.edge.declined == repeatable + later

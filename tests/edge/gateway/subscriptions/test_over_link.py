@@ -4,6 +4,7 @@ import pytest
 
 from edge.mqtt.packets import Subscription
 from sluicemq.contracts.link.port import FENCED, Result
+from sluicemq.contracts.link.publishing import GetPublishEnds
 from sluicemq.contracts.link.subscriptions import RemoveLeftovers, SubscriptionsContradicted
 from tests.edge.gateway.subscriptions.harness import FakeClient, Harness, idle
 
@@ -125,10 +126,13 @@ async def test_a_later_subscribe_does_not_use_an_earlier_query(client):
     assert later.answers == [[1]]
 
 
-async def test_automatic_held_and_shared_filters_need_no_query(client):
+async def test_automatic_held_and_shared_filters_need_no_floors(client):
     edge = Harness(is_remote=True)
+    edge.coordinator.services.on_query(GetPublishEnds, lambda *_: None)  # never answered
     edge.subscribing.auto_subscribe(client, [Subscription("t")])
-    assert edge.subscribe(client, "t", "$share/g/t") == [1, 1]
+    edge.ask(client, "t", "$share/g/t")
+    await idle()
+    assert client.answers == [[1, 1]]
 
 
 async def test_a_restarted_gateway_excludes_old_messages_before_the_router_answers(client):

@@ -39,10 +39,13 @@ async def test_only_a_changed_option_is_written(client, options):
 
 async def test_only_the_new_and_shared_filters_of_a_packet_are_written(client):
     edge = Harness()
-    edge.subscribe(client, "t", "$share/g/t")
-    assert edge.subscribe(client, "new", "t", "$share/g/t") == [1, 1, 1]
+    edge.ask(client, "t", "$share/g/t")
+    await idle()
+    edge.ask(client, "new", "t", "$share/g/t")
+    await idle()
+    assert client.answers == [[1, 1], [1, 1, 1]]
     assert [subscription.filter for subscription in edge.told[-1].subscriptions] == ["new", "$share/g/t"]
-    assert edge.log.records[2:] == [("new", True), ("$share/g/t", True)]
+    assert edge.log.records[3:] == [("new", True), ("$share/g/t", True)]
 
 
 async def test_a_repeat_is_authorized(client):

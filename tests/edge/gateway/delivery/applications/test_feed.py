@@ -9,6 +9,7 @@ import pytest
 from confluent_kafka import Message as KafkaMessage
 
 from edge.gateway.connections.connection import Connection
+from edge.gateway.delivery.announcements import Announcements
 from edge.gateway.delivery.applications import feed as feeds
 from edge.gateway.delivery.applications import progress_reporter
 from edge.gateway.delivery.applications.feed import ApplicationFeed, Bounds, Start
@@ -54,8 +55,10 @@ class Setting:
         memory = memory or DeliveryMemory(1 << 30, self.counters)
         connection = cast(Connection, self.client)
         self.progress_reporter = ProgressReporter(self._notify)
+        announcements = Announcements(connection, self.client, self.client.find)
         self.feed = ApplicationFeed(
-            Sender(connection, "app", self.counters, self.client.find, memory.writes, memory.decoder), "connection",
+            Sender(connection, "app", self.counters, self.client.find, memory.writes, memory.decoder, announcements),
+            "connection",
             Start(progress or Progress(0), replay_end, sent), bounds or Bounds(100, 1 << 20), self.counters,
             self.deduplication.see, self.progress_reporter, self.held.append, self.rewound.append, memory.read_ahead,
             self.client.requeuing, self.jumps.append,
@@ -250,7 +253,7 @@ async def test_a_later_subscription_changes_nothing_about_what_was_sent() -> Non
     assert here.deduplication.floors() == (1,)
     here.client.subscriptions["+"] = Subscription(2, floors=here.deduplication.floors())
     here.take(2, qos=2)
-    assert [packet.qos for packet in here.client.packets() if isinstance(packet, Publish)] == [2, 1, 2]
+    assert [packet.qos for packet in here.client.packets() if isinstance(packet, Publish)] == [1, 1, 2]
     again = Setting(sent=(1,))
     again.client.subscriptions = here.client.subscriptions
     again.take(1, 2, qos=2)

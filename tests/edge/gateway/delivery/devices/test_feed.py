@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
+from edge.gateway.delivery.announcements import Announcements
 from edge.gateway.delivery.devices.buffer import Buffer
 from edge.gateway.delivery.devices.feed import Feed
 from edge.gateway.delivery.read_ahead import DeliveryMemory
@@ -57,8 +58,9 @@ class Setting:
         self.counters = Counters()
         memory = DeliveryMemory(1 << 30, self.counters)
         self.buffer = Buffer("c", 0, 100, 10_000, 10, memory.read_ahead, list)
+        announcements = Announcements(self.client, self.client, self.client.find)
         self.sender = Sender(
-            self.client, "log", self.counters, self.client.find, memory.writes, memory.decoder
+            self.client, "log", self.counters, self.client.find, memory.writes, memory.decoder, announcements
         )
         self.feed = Feed(self.sender, self.buffer, self.log, Buffer.credit, (), self.client.requeuing)
 
