@@ -24,7 +24,7 @@ def test_create_check_describe(kafka: LiveKafka, unique: Callable[[str], str]) -
         assert administration.differences(topics) == []
         assert administration.create(topics) == []
         assert administration.existing(prefix=names.prefix) == sorted(
-            map(TopicOverrides().apply, topics), key=lambda topic: topic.name
+            map(TopicOverrides.parse("flush.messages=1").apply, topics), key=lambda topic: topic.name
         )
 
 

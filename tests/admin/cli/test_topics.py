@@ -73,7 +73,7 @@ def test_settings_can_be_left_out_or_overridden(sluicemq, administration, names,
     sluicemq.works(f"topics create {options}")
     sluicemq.works(f"topics check {options}")
     found = administration.states(names)
-    assert found[names.retained].config.keys() == {"cleanup.policy", "max.message.bytes"}
+    assert found[names.retained].config.keys() == {"cleanup.policy", "flush.messages", "max.message.bytes"}
     assert found[names.states].config["segment.bytes"] == "52428800"
 
 
