@@ -153,9 +153,9 @@ class Coordinator:
         deadline = time.monotonic() + _HEAD_START
         for worker in (self.sessions.owner.worker, self.sessions.dispatcher.worker):
             await asyncio.to_thread(worker.loaded.wait, deadline - time.monotonic())
-        self.delayed.worker.start()
         try:
             await self.retained.start()
+            self.delayed.worker.start()  # an overdue message must replace no newer value
             await self.publishing.count_delayed()
             if used := self.retained.view.used_offsets():
                 await self._check_offsets(used)

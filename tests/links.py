@@ -71,7 +71,7 @@ class FakeLink:
         self._attach(services)
         self.emit(messages.CoordinatorChanged())
         for query, answered in unanswered:
-            self.ask(query, answered)
+            self.ask(query.repeated(), answered)
 
     def _attach(self, services):
         self.services = services

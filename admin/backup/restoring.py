@@ -229,12 +229,13 @@ def _restore_messages(
             create_hooked_topic(
                 kafka, topics
             )  # by which a router without hooks knows to end the announcement
+        is_dated = any(name == retained_record.ACCEPTED_AT for name, _ in message.headers)
         position = retained_record.id_header(partitioner.partition(message.key or b""), 0)
         logs.append(
             topics.retained,
             message.key,
             message.payload,
-            [*message.headers, retained_record.subscriptions_header({}), position],
+            [*message.headers, *([] if is_dated else [retained_record.UNDATED.header]), position],
         )
     for message in messages(folder.DELAYED):
         topic = (message.key or b"").partition(b"\0")[0]

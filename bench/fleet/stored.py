@@ -96,7 +96,7 @@ class StoredFleet:
             will = PublishRecord(
                 f"{self._name}/{number}/status", b"offline 0", *self._device(number), 1, True, 4
             )
-            headers = retained_record.encode_headers(RetainedRecord(will, 0, 0, (0,) * self._partitions))
+            headers = retained_record.encode_headers(RetainedRecord(will, 0, 0))
             self._write(TOPICS.retained, will.topic.encode(), will.payload, headers)
 
     def flush(self) -> None:

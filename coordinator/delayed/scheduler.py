@@ -16,6 +16,7 @@ from coordinator.publishing.records import Prepared
 from sluicemq.contracts import delayed_record, publish_record
 from sluicemq.contracts.consumer_groups import schedulers_group
 from sluicemq.contracts.link.port import InboundMessage, Result
+from sluicemq.contracts.retained_record import Acceptance
 from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
@@ -168,4 +169,7 @@ class Scheduler(GroupRole[DelayedPartition]):
         except RecordError:  # from another producer; later stages count and skip it
             qos = 2
         retain = publish_record.RETAIN_HEADERS[True] in headers
-        return InboundMessage(topic.decode(errors="replace"), record.value() or b"", qos, retain, headers)
+        message = InboundMessage(topic.decode(errors="replace"), record.value() or b"", qos, retain, headers)
+        if retain:
+            message.accepted = Acceptance(delayed_record.decode_due(record_headers(record)), was_due=True)
+        return message

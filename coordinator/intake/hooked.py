@@ -12,7 +12,7 @@ from coordinator.intake.records import NO_ENVELOPE, Entry, checked_headers
 from coordinator.intake.sources import Effects, Source
 from coordinator.publishing.records import HookedMessage, Prepared
 from sluicemq.contracts import hooked_record, probe_record
-from sluicemq.contracts.hooked_record import HookedRecord, Notice, Pause
+from sluicemq.contracts.hooked_record import HookedRecord, Pause
 from sluicemq.contracts.link.port import Result
 from sluicemq.contracts.retained_record import RetainedRecord
 from sluicemq.contracts.routed_record import RULE_STRIDE, RULES, is_of_rule, partition_at_source
@@ -100,7 +100,7 @@ class HookedSource(Source):
         if not isinstance(content, HookedRecord):
             self._publish(entry, prepared, effects)
         elif content.action == hooked_record.SETTLE:
-            effects.retained.append(Notice(content.result.topic, *content.source, is_settled=True))
+            effects.retained.append(content.settlement)
         elif stored := self._retain(content):
             effects.retained += stored
             # The value itself ends the wait. A notice is in another partition, and could be read before it.

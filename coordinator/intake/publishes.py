@@ -8,6 +8,7 @@ from sluicemq.contracts import publish_record
 from sluicemq.contracts.link.envelope import Envelope
 from sluicemq.contracts.link.port import InboundMessage
 from sluicemq.contracts.publish_record import PublishRecord, encode_headers
+from sluicemq.contracts.retained_record import Acceptance
 from sluicemq.contracts.shared_record import RecordHeaders
 from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.contracts.will_record import Will
@@ -22,20 +23,29 @@ _RESERVED = (EXCLUSIVE_PREFIX, SYSTEM_PREFIX)
 
 
 def read_publish(
-    key: bytes | None, value: bytes | None, headers: RecordHeaders, node: str, envelope: Envelope
+    key: bytes | None,
+    value: bytes | None,
+    headers: RecordHeaders,
+    node: str,
+    envelope: Envelope,
+    at_ms: int = 0,
 ) -> InboundMessage:
-    """The message, with its true node and without routes; raises `ContractError`. The inbox's `node` is empty."""
+    """The message, with its true node and without routes; raises `ContractError`. The inbox's `node` is empty.
+
+    `at_ms` is the timestamp of its record, if it has one.
+    """
     record, forwarded = _decode_cached(tuple(headers), node) if _is_small(headers) else _decode(headers, node)
     topic = text("(key)", key)
     message_type = InboundMessage if envelope.spooled is None else SpooledMessage
     _check_topic(topic, record.client_id, node)
     if envelope.spooled is not None:
-        forwarded = _dated(record, forwarded, max(0, min(envelope.spooled.at_ms, epoch_ms())))
+        at_ms = max(0, min(envelope.spooled.at_ms, epoch_ms()))
+        forwarded = _dated(record, forwarded, at_ms)
     elif record.properties.message_expiry is not None and record.properties.published_at_ms is None:
         forwarded = _dated(record, forwarded, epoch_ms())
     else:
         forwarded = list(forwarded)
-    return message_type(
+    message = message_type(
         topic,
         value or b"",
         record.qos,
@@ -45,6 +55,9 @@ def read_publish(
         envelope.connection_id,
         envelope.exchange,
     )
+    if record.retain and at_ms > 0:
+        message.accepted = Acceptance(min(at_ms, epoch_ms()))
+    return message
 
 
 def checked_will(will: Will, node: str) -> Will:

@@ -67,7 +67,9 @@ class Entry(NamedTuple):
 def read_inbox(record: Message) -> Entry:
     """A record of `tbmq.msg.inbox`."""
     try:
-        message = read_publish(record.key(), record.value(), checked_headers(record), "", NO_ENVELOPE)
+        message = read_publish(
+            record.key(), record.value(), checked_headers(record), "", NO_ENVELOPE, record.timestamp()[1]
+        )
         return Entry(offset_of(record), NO_ENVELOPE, message)
     except ContractError as error:
         return Entry(offset_of(record), NO_ENVELOPE, error)
@@ -91,7 +93,7 @@ def _content(
     record: Message, headers: RecordHeaders, node: str, envelope: Envelope
 ) -> InboundMessage | LogRecord | Request | bytes:
     if envelope.kind == PUBLISH:
-        return read_publish(record.key(), record.value(), headers, node, envelope)
+        return read_publish(record.key(), record.value(), headers, node, envelope, record.timestamp()[1])
     if (log := _LOGS.get(envelope.kind)) is not None:
         own_headers = [(name, value or b"") for name, value in headers]
         return _checked(LogRecord(log, record.key() or b"", record.value(), own_headers), node)

@@ -2,6 +2,11 @@
 
 A message's retained record and the events of its QoS 2 exchange are part of the same transaction (I5, I9).
 While there are transformations, the router hands back the value to retain instead (hooked_retention.py).
+
+A client that subscribes while a value is published must get it, live or as a copy. So each side writes first and reads
+afterwards. The transaction writes an intent to the retained log, and then reads the subscription log for its routes.
+A SUBSCRIBE writes its subscription, and then reads the retained log, which waits for the open transactions in it. At
+least one of them sees the other, and nobody needs to remember anything for later.
 """
 
 from collections.abc import Callable, Sequence
@@ -9,14 +14,15 @@ from functools import partial
 
 from coordinator.context import CoordinatorContext
 from coordinator.publishing.decision import PublishDecision
+from coordinator.publishing.late_values import LateValues
 from coordinator.publishing.records import HookedMessage, Prepared, PublishRecords, retained_headers
 from coordinator.retained.quota import RetainedQuota
-from coordinator.subscriptions.route_headers import Header, RouteHeaders
+from coordinator.subscriptions.route_headers import RouteHeaders
 from sluicemq.contracts import retained_record, session_event
-from sluicemq.contracts.hooked_record import PASSED_PREFIX, Notice
+from sluicemq.contracts.hooked_record import INTENT, PASSED_PREFIX, Notice
 from sluicemq.contracts.link.port import InboundMessage, Result
 from sluicemq.contracts.record_sizes import ENVELOPE_BYTES, packet_limit, record_bytes
-from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.retained_record import Acceptance, RetainedRecord
 from sluicemq.contracts.session_event import ExchangesChanged
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 from sluicemq.kafka_config.errors import KafkaNotReadyError
@@ -42,6 +48,7 @@ class BatchPublisher:
         routes: RouteHeaders,
         decision: PublishDecision,
         retained: RetainedQuota,
+        late: LateValues,
     ) -> None:
         self.hooks = decision.retention
         self._kafka = context.kafka
@@ -50,6 +57,7 @@ class BatchPublisher:
         self._routes = routes
         self._decision = decision
         self._retained = retained
+        self._late = late
         self._records = PublishRecords(context.topics, context.partitioner)
         self._max_bytes = MAX_PACKET_BYTES + ENVELOPE_BYTES + _ADDED_BYTES
 
@@ -65,18 +73,15 @@ class BatchPublisher:
 
     def prepare(self, messages: Sequence[InboundMessage]) -> list[Prepared | Result]:
         """Pass the barrier (I2) and the quotas. Returns for each message what to `write`, or why it is rejected."""
-        sizes = [
-            record_bytes(message.topic.encode(), message.payload, message.headers) for message in messages
-        ]
+        sizes = list(map(_size_of, messages))
         if max(sizes, default=0) > self._max_bytes:  # the cluster may allow more than the default
             packet_bytes = packet_limit(record_limit(self._kafka, self._topics.publishes))
             self._max_bytes = packet_bytes + ENVELOPE_BYTES + _ADDED_BYTES
         found = self._routes.of(
             [(message.topic, message.qos, size) for message, size in zip(messages, sizes, strict=True)]
         )
-        read = self._routes.subscriptions_read
         return [
-            self._decision.decide(message, routes, self._routes.version if message.qos else (), read)
+            self._decision.decide(message, routes, self._routes.version if message.qos else ())
             if size <= self._max_bytes
             else Result(f"{size} bytes exceed the cluster's limit; see NETTY_MAX_PAYLOAD_SIZE")
             for message, size, routes in zip(messages, sizes, found, strict=True)
@@ -97,6 +102,9 @@ class BatchPublisher:
         self, transaction: Transaction, prepared: Sequence[Prepared], delivered: Delivered | None = None
     ) -> None:
         """Add messages to an open transaction, in order."""
+        reported = len(prepared)
+        if any(publish.accepted for publish in prepared):
+            prepared = self._route_after_intent(transaction, self._late.sort_out(prepared))
         positions: dict[int, _Position | None] = {}  # of the messages that are to be retained
 
         def located(index: int, error: KafkaError | None, record: Message) -> None:
@@ -109,8 +117,8 @@ class BatchPublisher:
             index for index, publish in enumerate(prepared) if self.hooks.is_left_to_hooks(publish)
         }
         for index, publish in enumerate(prepared):
-            report = partial(delivered, index) if delivered else None
-            if publish.subscriptions_read:
+            report = partial(delivered, index) if delivered and index < reported else None
+            if publish.accepted:
                 positions[index] = None
                 report = partial(located, index)
             self._produce(transaction, publish, report, is_left_to_hooks=index in left_to_hooks)
@@ -118,29 +126,44 @@ class BatchPublisher:
         if positions:
             transaction.flush()
         for index, position in positions.items():
-            message, _, read, *_ = prepared[index]
-            if position is None or read is None:
+            message, _, accepted, *_ = prepared[index]
+            if position is None or accepted is None:
                 raise KafkaNotReadyError("Kafka did not report the offset of a publish")
             report = partial(delivered, index) if delivered else None
             # A deletion reveals nothing, and must work even if a transformation drops empty payloads.
             if index in left_to_hooks and message.payload:
                 self._notify(transaction, Notice(message.topic, *position), report)
             else:
-                self._retain(transaction, message, read, position, report)
+                self._retain(transaction, message, accepted, position, report)
+
+    def _route_after_intent(self, transaction: Transaction, prepared: Sequence[Prepared]) -> list[Prepared]:
+        transaction.produce(self._topics.retained, None, INTENT, partition=0)
+        transaction.flush()
+        retained = {index: publish.message for index, publish in enumerate(prepared) if publish.accepted}
+        found = self._routes.of(
+            [(message.topic, message.qos, _size_of(message)) for message in retained.values()]
+        )
+        routed = list(prepared)
+        for (index, message), routes in zip(retained.items(), found, strict=True):
+            routed[index] = routed[index]._replace(
+                routes=routes, version=self._routes.version if message.qos else ()
+            )
+        return routed
 
     def _retain(
         self,
         transaction: Transaction,
         message: InboundMessage,
-        read: Header,
+        accepted: Acceptance,
         position: _Position,
         report: OnDelivery | None,
     ) -> None:
         headers = message.headers
         if isinstance(message, HookedMessage) and (stamp := message.stamp) is not None:
             headers = [*headers, *stamp.headers]
-        headers = [*retained_headers(headers, read), retained_record.id_header(*position)]
-        value = message.payload or None  # an empty payload deletes [MQTT-3.3.1-5], [MQTT-3.3.1-6]
+        headers = [*retained_headers(headers, accepted), retained_record.id_header(*position)]
+        # An empty payload deletes [MQTT-3.3.1-5], [MQTT-3.3.1-6].
+        value = message.payload if message.payload and message.retain else None
         transaction.produce(self._topics.retained, value, message.topic.encode(), headers, on_delivery=report)
 
     def _notify(self, transaction: Transaction, notice: Notice, report: OnDelivery | None) -> None:
@@ -155,9 +178,12 @@ class BatchPublisher:
         *,
         is_left_to_hooks: bool,
     ) -> None:
-        message, routes, read, slot, added = prepared
-        if is_left_to_hooks and read is not None:
-            added = [read, *added]  # by this header, the router knows that the value is not stored yet
+        message, routes, accepted, slot, added = prepared
+        if is_left_to_hooks and accepted is not None:
+            added = [
+                accepted.header,
+                *added,
+            ]  # by this header, the router knows that the value is not stored yet
         topic, key, headers, partition = self._records.of(message, routes, slot, added)
         if isinstance(message, HookedMessage):
             partition = self._partitioner.partition(key)
@@ -182,3 +208,7 @@ class BatchPublisher:
                 client_id.encode(),
                 on_delivery=report,
             )
+
+
+def _size_of(message: InboundMessage) -> int:
+    return record_bytes(message.topic.encode(), message.payload, message.headers)

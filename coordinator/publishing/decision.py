@@ -12,6 +12,8 @@ from coordinator.publishing.records import Prepared
 from coordinator.subscriptions.route_headers import Header
 from sluicemq.contracts.link.port import InboundMessage, Result
 from sluicemq.contracts.link.publishing import DELAYED_QUOTA_EXCEEDED, RETAINED_QUOTA_EXCEEDED
+from sluicemq.contracts.retained_record import Acceptance
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.errors import TopicError
 from sluicemq.formats.topics import DELAYED_PREFIX
 
@@ -31,7 +33,6 @@ class PublishDecision:
         message: InboundMessage,
         routes: Header | None,
         version: Sequence[Header],
-        subscriptions_read: Header | None,
         *,
         can_wait: bool = False,
     ) -> Prepared | Result:
@@ -42,11 +43,14 @@ class PublishDecision:
         """
         if message.topic.startswith(DELAYED_PREFIX):
             return self._delay(message, can_wait=can_wait)
-        if message.retain and not self.retention.admit(message, can_wait=can_wait):
+        if not message.retain:  # [MQTT-3.3.1-8]
+            return _new_tuple(Prepared, (message, routes, None, None, version))
+        if not self.retention.admit(message, can_wait=can_wait):
             return RETAINED_QUOTA_EXCEEDED
-        # The quota may have cleared the flag [MQTT-3.3.1-5], [MQTT-3.3.1-8].
-        read = subscriptions_read if message.retain else None
-        return _new_tuple(Prepared, (message, routes, read, None, version))
+        # If the quota has cleared the flag, the topic's value is outdated all the same [MQTT-3.3.1-5].
+        replaces = message.retain or self.retention.has_value(message.topic)
+        accepted = (message.accepted or Acceptance(epoch_ms())) if replaces else None
+        return _new_tuple(Prepared, (message, routes, accepted, None, version))
 
     def _delay(self, message: InboundMessage, *, can_wait: bool) -> Prepared | Result:
         spooled_at_ms = message.published_at_ms if isinstance(message, SpooledMessage) else None

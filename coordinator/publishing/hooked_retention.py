@@ -6,7 +6,7 @@ A publish with RETAIN then stores only a notice. The router hands back what the 
 from coordinator.context import CoordinatorContext
 from coordinator.publishing.records import HookedMessage, Prepared
 from coordinator.retained.quota import RetainedQuota
-from sluicemq.contracts.hooked_record import HookedRecord, is_transformable, moved_away
+from sluicemq.contracts.hooked_record import HookedRecord, deletion_of, is_transformable
 from sluicemq.contracts.link.port import InboundMessage
 from sluicemq.contracts.retained_record import RetainedRecord
 
@@ -17,10 +17,11 @@ class HookedRetention:
     def __init__(self, context: CoordinatorContext, quota: RetainedQuota) -> None:
         self._context = context
         self._quota = quota
+        self.has_value = quota.has_value
 
     def is_left_to_hooks(self, publish: Prepared) -> bool:
         """Whether it is to be retained, but must pass transformations first."""
-        if not publish.subscriptions_read or not self._may_have_transformations():
+        if publish.accepted is None or not publish.message.retain or not self._may_have_transformations():
             return False
         return is_transformable(publish.message.topic) and not isinstance(publish.message, HookedMessage)
 
@@ -30,14 +31,16 @@ class HookedRetention:
         return self._quota.admit(message, can_wait=can_wait, original_bytes=stamp.size if stamp else 0)
 
     def records_of(self, hooked: HookedRecord) -> list[RetainedRecord]:
-        """The records that store what the transformations have made of a value; none if the quota has no room."""
+        """The records that store what the transformations have made of a value. Above the quota, they delete."""
         if hooked.reviewed_topic is not None:
             return self._after_review(hooked.reviewed_topic, hooked.result)
         if self._is_overtaken(hooked.result):
             return []
         message = HookedMessage(hooked)
         self.admit(message)
-        return [hooked.result] if message.retain else []
+        if message.retain:
+            return [hooked.result]
+        return [deletion_of(hooked.result, message.topic)] if self.has_value(message.topic) else []
 
     def _after_review(self, topic: str, result: RetainedRecord) -> list[RetainedRecord]:
         """The value that is stored under this topic has passed other transformations."""
@@ -47,7 +50,7 @@ class HookedRetention:
             return []  # it has been replaced or deleted meanwhile
         if topic == result.topic:
             return [result]  # it has its room, which a full quota must not take away
-        deletion = moved_away(result, topic)
+        deletion = deletion_of(result, topic)
         if (present := view.get(result.topic)) is not None and not view.withholds(present):
             return [deletion]
         return [deletion, result]

@@ -41,18 +41,15 @@ class Publisher:
         context: CoordinatorContext,
         make_barrier: Callable[[Release], LogBarrier[InboundMessage]],
         routes: PendingRoutes,
-        subscriptions_read: Callable[[], Header],
         make_room: MakeRoom,
         decision: PublishDecision,
         fenced: FencedWriter,
     ) -> None:
-        """`subscriptions_read` returns that header for a retained message that is published now."""
         self._appender = context.publish_appender
         self._records = PublishRecords(context.topics, context.partitioner)
         self._routes = routes
         self._make_room = make_room
         self._decision = decision
-        self._subscriptions_read = subscriptions_read
         self._barrier = make_barrier(self._release)
         self._fenced = fenced
         # By connection id: how many messages each producer has, and which ones wait for the appends.
@@ -124,13 +121,10 @@ class Publisher:
         except RoutesTooLargeError:  # only now is the record worth measuring
             size = record_bytes(message.topic.encode(), message.payload, message.headers)
             routes = self._routes.header(message.topic, message.qos, room_for_routes(size))
-        read = self._subscriptions_read() if message.retain else None
-        outcome = self._decision.decide(
-            message, routes, self._routes.version(message.qos), read, can_wait=True
-        )
+        outcome = self._decision.decide(message, routes, self._routes.version(message.qos), can_wait=True)
         if not isinstance(outcome, Prepared):
             message.settle(outcome)
-        elif needs_transaction or outcome.subscriptions_read:
+        elif needs_transaction or outcome.accepted:
             self._commit(outcome)
         else:
             if outcome.slot is None:

@@ -10,6 +10,7 @@ from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.link.port import InboundMessage
 from sluicemq.contracts.ordering import TopicPartitioner
 from sluicemq.contracts.publish_record import encode_headers
+from sluicemq.contracts.retained_record import Acceptance
 from sluicemq.formats.headers import ROUTES, WILL, Headers
 
 
@@ -23,6 +24,7 @@ class HookedMessage(InboundMessage):
         super().__init__(
             record.topic, record.payload, record.qos, record.retain, encode_headers(record), record.client_id
         )
+        self.accepted = hooked.result.accepted
         self.source = hooked.source
         self.stamp = hooked.result.stamp
         """Set if it is to be retained."""
@@ -33,8 +35,8 @@ class Prepared(NamedTuple):
 
     message: InboundMessage
     routes: Header | None = None
-    subscriptions_read: Header | None = None
-    """Set if it is to be retained: how far the subscription log had been read for `routes`."""
+    accepted: Acceptance | None = None
+    """Set if it replaces its topic's retained value. If the quota has cleared its RETAIN, it deletes that value."""
     slot: DelayedSlot | None = None
     """Set if it goes to `tbmq.msg.delayed`."""
     version: Sequence[Header] = ()
@@ -64,6 +66,6 @@ class PublishRecords:
         return self._publishes, key, [*headers, routes] if routes else headers, self._partition(key)
 
 
-def retained_headers(headers: Headers, subscriptions_read: Header) -> Headers:
+def retained_headers(headers: Headers, accepted: Acceptance) -> Headers:
     """The headers of a publish's retained record, except for its id."""
-    return [*(header for header in headers if header[0] not in (WILL, ROUTES)), subscriptions_read]
+    return [*(header for header in headers if header[0] not in (WILL, ROUTES)), accepted.header]

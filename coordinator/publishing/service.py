@@ -13,6 +13,7 @@ from coordinator.publishing.delayed_quota import DelayedQuota
 from coordinator.publishing.edge_probes import EdgeProbes
 from coordinator.publishing.fenced_writer import FencedWriter
 from coordinator.publishing.hooked_retention import HookedRetention
+from coordinator.publishing.late_values import LateValues
 from coordinator.publishing.node_transactions import NodeTransactions
 from coordinator.publishing.prober import Prober
 from coordinator.publishing.publisher import Publisher
@@ -51,7 +52,7 @@ class PublishingService:
         self._followed: list[str] = []
         self.quota = DelayedQuota(context.config.delayed_max, max_bytes=context.config.delayed_max_bytes)
         self.quota.allowance.is_loading = self.quota.is_limited
-        self._retained_quota = retained.quota
+        self._retained = retained
         delaying = DelayedPublisher(
             TopicPartitioner(context.partitioner.rules, partitions[topics.delayed]), self.quota
         )
@@ -83,7 +84,6 @@ class PublishingService:
                 pause=context.config.batch_delay,
             ),
             subscriptions.pending,
-            subscriptions.read_header,
             self.probing.pruner.make_room,
             self._decision,
             self.fenced,
@@ -97,15 +97,15 @@ class PublishingService:
     def batch_publisher(self, is_stopping: Callable[[], bool]) -> BatchPublisher:
         """A publisher for a thread. Call this in the event loop."""
         routes = self.route_headers(is_stopping)
-        return BatchPublisher(self._context, routes, self._decision, self._retained_quota)
+        quota = self._retained.quota
+        late = LateValues(quota, self._retained.barrier(is_stopping).catch_up)
+        return BatchPublisher(self._context, routes, self._decision, quota, late)
 
     def route_headers(self, is_stopping: Callable[[], bool]) -> RouteHeaders:
         """The same for a thread that writes its messages itself."""
         subscriptions = self._subscriptions
         view = subscriptions.view(is_stopping)
-        return RouteHeaders(
-            view, subscriptions.pending, subscriptions.read_header, self.probing.pruner.make_room
-        )
+        return RouteHeaders(view, subscriptions.pending, self.probing.pruner.make_room)
 
     async def fence_baseline(self) -> None:
         """Make the router's table cover the routes that were not loaded. Await it before any publish.

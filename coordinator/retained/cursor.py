@@ -10,6 +10,7 @@ from sluicemq.contracts.ordering import TopicPartitioner
 from sluicemq.contracts.publish_record import NO_PROPERTIES, property_headers
 from sluicemq.contracts.record_sizes import record_bytes
 from sluicemq.contracts.retained_view import Retained, RetainedView
+from sluicemq.contracts.routed_record import includes
 from sluicemq.formats.topics import matches
 
 _AT_ONCE = 100  # messages per filter that are looked up when the read opens
@@ -22,7 +23,7 @@ class CopyPath(Enum):
     QUEUED = auto()
     """Through a persistent session's log."""
     ORDERED = auto()
-    """The same, but behind the live messages: the session already receives its topic."""
+    """The same, but behind the live messages: older ones of its topic may be on their way to the session."""
 
 
 class RetainedCursor:
@@ -47,10 +48,10 @@ class RetainedCursor:
         self._snapshot = snapshot
         self._path = path
         self._skips_replaced = False
-        filters = [wanted for wanted in query.filters if path is CopyPath.PAGED or path in _log_paths(wanted)]
-        self._walks = deque(
-            (wanted, _look_ahead(view.find(wanted.topic or wanted.filter))) for wanted in filters
-        )
+        self.is_refused = False
+        """As in `RetainedPage`."""
+        filters = [wanted for wanted in query.filters if _may_take(wanted, path)]
+        self._walks = deque((wanted, _look_ahead(view.find(wanted.filter))) for wanted in filters)
         self._head: tuple[RetainedFilter, Retained] | None = None
 
     @property
@@ -102,43 +103,39 @@ class RetainedCursor:
 
     def _selects(self, wanted: RetainedFilter, retained: Retained) -> bool:
         query = self._query
-        position = retained.log_partition, retained.log_offset
-        if query.missed_since is not None and (
-            _includes(query.missed_since, *position)
-            or wanted.created_at is None
-            or _includes(retained.subscriptions_read, *wanted.created_at)
-        ):
-            return False
         if self._view.withholds(retained):
             return False
         if wanted.no_local and retained.client_id == query.client_id:
             return False  # [MQTT-3.8.3-3]
-        if self._skips_replaced:
-            current = self._view.get(retained.topic)
-            if current is None or (current.partition, current.offset) != (
-                retained.partition,
-                retained.offset,
-            ):
-                return False
-        return self._path_of(wanted, retained) is self._path and _includes(self._snapshot, *position)
+        if self._skips_replaced and not self._view.is_current(
+            retained.topic, retained.partition, retained.offset
+        ):
+            return False
+        if self._path_of(wanted, retained) is not self._path:
+            return False
+        if not _includes(self._snapshot, retained.log_partition, retained.log_offset):
+            return False
+        if query.is_repeat and self._path is not CopyPath.PAGED and wanted.qos == retained.qos == 2:
+            self.is_refused = True
+            return False
+        return True
 
     def _path_of(self, wanted: RetainedFilter, retained: Retained) -> CopyPath:
         if not (self._query.is_persistent and wanted.qos and retained.qos):
             return CopyPath.PAGED
-        if wanted.received_by and any(
-            matches(earlier_filter, retained.topic) for earlier_filter in wanted.received_by
+        if wanted.received_by is None or not includes(
+            self._query.floors, retained.partition, retained.offset
         ):
             return CopyPath.ORDERED
-        return _log_paths(wanted)[0]
+        is_received = any(matches(earlier_filter, retained.topic) for earlier_filter in wanted.received_by)
+        return CopyPath.ORDERED if is_received else CopyPath.QUEUED
 
 
-def _log_paths(wanted: RetainedFilter) -> tuple[CopyPath, ...]:
-    """Those that a filter's copies can take into a log. The first is for topics that no other filter matches."""
-    if not wanted.qos:
-        return ()
-    if wanted.created_at is None or wanted.received_by is None:
-        return (CopyPath.ORDERED,)
-    return (CopyPath.QUEUED, CopyPath.ORDERED) if wanted.received_by else (CopyPath.QUEUED,)
+def _may_take(wanted: RetainedFilter, path: CopyPath) -> bool:
+    """Whether any copy for a filter can take a path."""
+    if path is CopyPath.PAGED:
+        return True
+    return bool(wanted.qos) and (path is CopyPath.ORDERED or wanted.received_by is not None)
 
 
 def _look_ahead(walk: Iterator[Retained | None]) -> Iterator[Retained | None]:

@@ -1,6 +1,7 @@
-"""Queues the copies of topics that a persistent session already receives, behind their live messages (I9).
+"""Queues copies behind the live messages of their topics that may be on their way to a persistent session (I9).
 
 Such a copy would otherwise overtake older values that the router has yet to write, and that the client must get.
+The SUBACK waits for it, because only the session's log would outlast this coordinator.
 """
 
 import asyncio
@@ -10,12 +11,11 @@ from coordinator.retained.cursor import RetainedCursor
 from coordinator.retained.queued_copies import QueuedCopies
 from coordinator.retained.routed_barrier import RoutedBarrier, Waiter
 from sluicemq.contracts.kafka_topics import KafkaTopics
-from sluicemq.contracts.link.retained import ReadRetained, filter_weight
+from sluicemq.contracts.link.retained import ReadRetained
 from sluicemq.contracts.retained_view import Retained
 from sluicemq.kafka_io import Kafka
 
-_PATIENCE = 3.0  # seconds that a SUBACK waits: clients must be able to subscribe while no router runs
-_MAX_OWED_FILTERS = 100_000  # bounds the memory of copies that follow their SUBACK; further SUBACKs wait
+_PATIENCE = 1.0  # seconds without an answer, after which the router's stored position may cover the values
 
 
 class OrderedCopies:
@@ -27,10 +27,9 @@ class OrderedCopies:
         # Separate, so that an APPLICATION's unavailable topic holds up no DEVICE.
         self._devices = RoutedBarrier(kafka, topics)
         self._applications = RoutedBarrier(kafka, topics)
-        self._owed = 0
 
     def add(self, query: ReadRetained, cursor: RetainedCursor, done: Callable[[int], None]) -> None:
-        """As `QueuedCopies.add`. If the router does not answer, `done` is called before the remaining copies."""
+        """As `QueuedCopies.add`."""
         barrier, log = self._barrier_of(query)
 
         def is_due(retained: Retained) -> bool:
@@ -54,21 +53,19 @@ class OrderedCopies:
         return self._devices, self._topics.persisted
 
     def _await_router(self, query: ReadRetained, cursor: RetainedCursor, done: Callable[[int], None]) -> None:
-        owed = 0
-
-        def acknowledge_first() -> None:
-            nonlocal owed
-            if self._owed < _MAX_OWED_FILTERS and not cursor.is_done:
-                owed = sum(filter_weight(wanted.filter) for wanted in query.filters)
-                self._owed += owed
-                done(0)
-
-        def passed() -> None:
-            timer.cancel()
-            self._owed -= owed
-            cursor.skip_replaced()  # a later SUBSCRIBE may have queued a newer value meanwhile
-            self._queued.add(query, cursor, (lambda _: None) if owed else done)
-
-        timer = asyncio.get_running_loop().call_later(_PATIENCE, acknowledge_first)
         barrier, log = self._barrier_of(query)
-        barrier.enter(Waiter(log, passed, lambda: not cursor.is_done))
+        is_waiting = True
+
+        def resume(*, has_passed_all: bool) -> None:
+            nonlocal is_waiting
+            if is_waiting:
+                is_waiting = False
+                timer.cancel()
+                cursor.skip_replaced()  # a later SUBSCRIBE may have queued a newer value meanwhile
+                (self._queued if has_passed_all else self).add(query, cursor, done)
+
+        def look_at_position() -> None:
+            barrier.read_position(lambda: resume(has_passed_all=False))
+
+        timer = asyncio.get_running_loop().call_later(_PATIENCE, look_at_position)
+        barrier.enter(Waiter(log, lambda: resume(has_passed_all=True), lambda: is_waiting))

@@ -117,12 +117,7 @@ class QueuedCopies:
         if message.qos > wanted.qos:
             message = replace(message, qos=wanted.qos)
         record = RetainedRecord(message, retained.partition, retained.offset)
-        headers = encode_copy_headers(
-            record,
-            wanted.filter,
-            is_new=wanted.created_at is not None,
-            moved_to=job.cursor.moved_to(retained),
-        )
+        headers = encode_copy_headers(record, wanted.filter, job.query.connection_id)
         client_id = job.query.client_id
         if job.query.is_application:
             topic = self._topics.application(client_id)

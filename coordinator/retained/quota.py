@@ -108,6 +108,11 @@ class RetainedQuota:
             self._recount(message.topic)
         return True
 
+    def has_value(self, topic: str) -> bool:
+        """Whether a topic has a value, or one that this node has admitted."""
+        with self._lock:
+            return self.view.get(topic) is not None or topic in self._reserved
+
     def take(self, record: RetainedRecord, now_ms: int, position: tuple[int, int]) -> RetainedEffect:
         """`RetainedView.take`, which ends the record's reservation."""
         with self._lock:
@@ -179,11 +184,7 @@ class RetainedQuota:
         is_published = not (message.qos and message.connection_id)
         if is_published:
             self._counters.retained_not_stored += 1
-            cleared = RETAIN_HEADERS[False]
-            message.retain = False
-            message.headers = [
-                cleared if header == RETAIN_HEADERS[True] else header for header in message.headers
-            ]
+            clear_retain(message)
         if self._log_throttle.allows(self._clock()):
             log.warning(
                 "The message of client %r on %r is %s: delete retained messages, or raise %s",
@@ -194,6 +195,14 @@ class RetainedQuota:
                 extra={"client": message.client_id, "topic": message.topic},
             )
         return is_published
+
+
+def clear_retain(message: InboundMessage) -> None:
+    """Make it an ordinary message."""
+    message.retain = False
+    message.headers = [
+        RETAIN_HEADERS[False] if header == RETAIN_HEADERS[True] else header for header in message.headers
+    ]
 
 
 def _exceeded(used: tuple[int, int], limits: tuple[int, int], before: int, size: int) -> str | None:

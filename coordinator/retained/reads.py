@@ -2,21 +2,18 @@
 
 import asyncio
 from collections import OrderedDict
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from functools import partial
 
-from coordinator.retained.awaited import AwaitedValues
 from coordinator.retained.cursor import CopyPath, RetainedCursor, copy_bytes
 from coordinator.retained.ordered_copies import OrderedCopies
 from coordinator.retained.queued_copies import QueuedCopies
-from coordinator.retained.recent_subscriptions import RecentSubscriptions
-from coordinator.services import Answer, Peer
+from coordinator.services import Answer
 from sluicemq.contracts.link.retained import (
     NextRetainedPage,
     ReadRetained,
     RetainedCopy,
-    RetainedMissed,
     RetainedPage,
     Snapshot,
     filter_weight,
@@ -37,11 +34,10 @@ class ReadSources:
     view: RetainedView
     partitioner: TopicPartitioner
     snapshot: Callable[[], Snapshot]
-    after_barrier: Callable[[Callable[[], None]], None]
-    recent: RecentSubscriptions
+    when_current: Callable[[Collection[str], Callable[[], None]], None]
+    """Calls back when the view has every value of these filters that is being published by now."""
     queued: QueuedCopies
     ordered: OrderedCopies
-    awaited: AwaitedValues
 
 
 @dataclass(slots=True)
@@ -55,6 +51,7 @@ class _Read:
     answer: Answer
     page: list[RetainedCopy] | None = None
     queued_end: int = 0
+    is_refused: bool = False
 
     def close(self) -> None:
         self.paged.close()
@@ -65,28 +62,18 @@ class _Read:
 class PeerReads:
     """A read waits at the barrier, then is busy while it has an open query and idle between queries."""
 
-    def __init__(self, peer: Peer, sources: ReadSources) -> None:
-        self._peer = peer
+    def __init__(self, sources: ReadSources) -> None:
         self._sources = sources
-        # Read ids increase, so the barrier of one read also serves all lower ids.
-        self._passed = -1
         self._waiting: dict[int, tuple[ReadRetained, Answer]] = {}
         self._busy: dict[int, _Read] = {}
         self._idle: OrderedDict[int, _Read] = OrderedDict()
         self._idle_weight = 0
 
-    def prepare(self, read_id: int) -> None:
-        """Handle `PrepareRetainedRead`."""
-        self._sources.after_barrier(partial(self._pass, read_id))
-
     def open(self, query: ReadRetained, answer: Answer) -> None:
         """Handle `ReadRetained`."""
         self.cancel(query.read_id)
         self._waiting[query.read_id] = query, answer
-        if query.read_id <= self._passed:
-            self._pass(query.read_id)
-        else:
-            self.prepare(query.read_id)
+        self._sources.when_current([wanted.filter for wanted in query.filters], partial(self._start, query))
 
     def next_page(self, query: NextRetainedPage, answer: Answer) -> None:
         """Handle `NextRetainedPage`."""
@@ -117,25 +104,13 @@ class PeerReads:
         self._busy.clear()
         self._idle.clear()
 
-    def _pass(self, read_id: int) -> None:
-        self._passed = max(self._passed, read_id)
-        if read_id not in self._waiting:
+    def _start(self, query: ReadRetained) -> None:
+        if query.read_id not in self._waiting or self._waiting[query.read_id][0] is not query:
             return
-        query, _ = self._waiting[read_id]
-        is_first_read = query.restart_at is None and query.missed_since is None
-        filters = (wanted.topic or wanted.filter for wanted in query.filters if is_first_read)
-        self._sources.awaited.after(filters, partial(self._start, read_id))
-
-    def _start(self, read_id: int) -> None:
-        if read_id not in self._waiting:
-            return
-        query, answer = self._waiting.pop(read_id)
+        _, answer = self._waiting.pop(query.read_id)
         sources = self._sources
-        snapshot = query.restart_at
-        if snapshot is None:
-            snapshot = sources.snapshot()
-            sources.recent.watch(query.filters, partial(self._missed, query.read_id))
-        if any(sources.view.may_match(wanted.topic or wanted.filter) for wanted in query.filters):
+        snapshot = sources.snapshot() if query.restart_at is None else query.restart_at
+        if any(sources.view.may_match(wanted.filter) for wanted in query.filters):
             self._copy(query, snapshot, answer)
         else:  # as for most command topics
             answer(RetainedPage(snapshot=snapshot, retained_count=len(sources.view)))
@@ -157,7 +132,7 @@ class PeerReads:
         fill_page(paged, query.max_bytes, partial(self._filled, read), may_be_empty=query.may_be_empty)
 
     def _queued(self, read: _Read, path: CopyPath, end: int) -> None:
-        del read.queued[path]
+        read.is_refused |= read.queued.pop(path).is_refused
         read.queued_end = max(read.queued_end, end)
         self._answer(read)
 
@@ -177,17 +152,20 @@ class PeerReads:
             self._idle[read.id] = read
             self._idle_weight += read.weight
         read.answer(
-            RetainedPage(copies, has_more, read.snapshot, len(self._sources.view), queued_end=read.queued_end)
+            RetainedPage(
+                copies,
+                has_more,
+                read.snapshot,
+                len(self._sources.view),
+                queued_end=read.queued_end,
+                is_refused=read.is_refused,
+            )
         )
 
     def _take_idle(self, read_id: int) -> _Read | None:
         if (read := self._idle.pop(read_id, None)) is not None:
             self._idle_weight -= read.weight
         return read
-
-    def _missed(self, read_id: int) -> None:
-        if not self._peer.is_closed:
-            self._peer.emit(RetainedMissed(read_id))
 
 
 def fill_page(

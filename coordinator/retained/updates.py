@@ -5,11 +5,10 @@ import logging
 
 from coordinator.retained.awaited import AwaitedValues
 from coordinator.retained.quota import RetainedQuota
-from coordinator.retained.recent_subscriptions import RecentSubscriptions
 from coordinator.retained.repairs import Repairs
 from coordinator.retained.reviews import Reviews
 from sluicemq.contracts import retained_record
-from sluicemq.contracts.hooked_record import AWAITED_SECONDS, NOTICE_PREFIX, Notice
+from sluicemq.contracts.hooked_record import AWAITED_SECONDS, INTENT, NOTICE_PREFIX, Notice
 from sluicemq.contracts.retained_record import RetainedRecord
 from sluicemq.contracts.retained_view import RetainedEffect, RetainedView
 from sluicemq.contracts.wall_clock import epoch_ms
@@ -31,7 +30,6 @@ class ViewUpdates:
         view: RetainedView,
         quota: RetainedQuota,
         repairs: Repairs,
-        recent: RecentSubscriptions,
         counters: Counters,
         reviews: Reviews,
         awaited: AwaitedValues,
@@ -40,9 +38,10 @@ class ViewUpdates:
         self._reviews = reviews
         self._view = view
         self._repairs = repairs
-        self._recent = recent
         self._counters = counters
         self._quota = quota
+        self.intents = 0
+        """How many records with the key `INTENT` it has read."""
         self._is_live = False
         self._stale_at_load: set[str] = set()
         self._loop = asyncio.get_running_loop()
@@ -53,10 +52,13 @@ class ViewUpdates:
         now_ms = epoch_ms()
         for message in batch:
             key = message.key() or b""
+            if key == INTENT:
+                self.intents += 1
+                continue
             try:
                 if key.startswith(NOTICE_PREFIX):
                     if self._is_live or now_ms - message.timestamp()[1] < AWAITED_SECONDS * 1_000:
-                        self._awaited.take(Notice.decode(key, record_headers(message)))
+                        self._take_notice(Notice.decode(key, record_headers(message)))
                     continue
                 record = retained_record.decode(key, message.value(), record_headers(message))
             except RecordError as error:
@@ -91,18 +93,23 @@ class ViewUpdates:
         self._reviews.stop()
         self._awaited.stop()
 
+    def _take_notice(self, notice: Notice) -> None:
+        if not notice.is_review:
+            self._awaited.take(notice)
+        elif self._view.is_current(notice.topic, notice.partition, notice.offset):
+            self._reviews.decided(notice.topic)
+
     def _react(self, record: RetainedRecord, verdict: RetainedEffect) -> None:
         topic = record.topic
-        is_deletion = record.is_deletion
         if verdict is RetainedEffect.STALE:
             if (current := self._view.winner(topic)) is not None:
                 self._repairs.stale(record.record.node, current)
         elif verdict is RetainedEffect.NEW:
             self._repairs.cancel(topic)
             self._reviews.changed(topic)
-            if not is_deletion:
-                self._recent.check(topic, record.subscriptions_read)
-        elif is_deletion or self._view.get(topic) is not None:  # otherwise it repeats an expired message
+        elif (
+            record.is_deletion or self._view.get(topic) is not None
+        ):  # otherwise it repeats an expired message
             self._repairs.cancel(topic)
 
     def _schedule_expiry(self) -> None:
@@ -117,4 +124,5 @@ class ViewUpdates:
     def _expire(self) -> None:
         for tombstone in self._quota.expire(epoch_ms()):
             self._repairs.expired(tombstone)
+            self._reviews.changed(tombstone.topic)
         self._schedule_expiry()

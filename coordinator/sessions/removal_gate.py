@@ -16,13 +16,12 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 from coordinator.sessions.removals import Removals
-from sluicemq.contracts import typed_json
 from sluicemq.contracts.kafka_topics import KafkaTopics
-from sluicemq.contracts.router_record import POSITIONS, PositionRecord
+from sluicemq.contracts.router_record import PositionRecord
 from sluicemq.formats.errors import RecordError
 from sluicemq.kafka_io import Kafka, KafkaError, KafkaException
 from sluicemq.kafka_io.offsets import Offsets
-from sluicemq.kafka_io.ranges import RangeReader
+from sluicemq.kafka_io.router_position import read_position
 
 log = logging.getLogger(__name__)
 
@@ -80,7 +79,7 @@ class RemovalGate:
         ends = None
         while not self._stopping.is_set():
             try:
-                if (position := self._position()) is None:
+                if (position := read_position(self._kafka, self._topics, self._stopping.is_set)) is None:
                     break  # no router has run
                 ends = ends or _Ends(self._ends(topics.subscriptions), self._ends(topics.publishes))
                 if ends.are_before(position):
@@ -101,11 +100,3 @@ class RemovalGate:
 
     def _ends(self, topic: str) -> dict[int, int]:
         return Offsets(self._kafka, committed=False, is_cancelled=self._stopping.is_set).ends(topic)
-
-    def _position(self) -> PositionRecord | None:
-        end = self._ends(self._topics.router).get(POSITIONS, 0)
-        reader = RangeReader(self._kafka, is_cancelled=self._stopping.is_set)
-        record = reader.first(self._topics.router, POSITIONS, max(end - 1, 0), end)
-        if record is None or (value := record.value()) is None:
-            return None
-        return typed_json.load(PositionRecord, value, "the position")

@@ -11,6 +11,7 @@ from coordinator.publishing.records import Prepared
 from coordinator.sessions.effects import PublishWill
 from sluicemq.contracts.link.port import InboundMessage, Result
 from sluicemq.contracts.publish_record import RETAIN_HEADERS
+from sluicemq.contracts.retained_record import Acceptance
 from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.kafka_io.transactions import Transaction
 
@@ -41,7 +42,10 @@ class WillPublications:
 
 def _message(effect: PublishWill) -> InboundMessage:
     will = effect.stored.will
-    headers = will.published(effect.stored.connection, epoch_ms())
-    return InboundMessage(
+    now_ms = epoch_ms()
+    headers = will.published(effect.stored.connection, now_ms)
+    message = InboundMessage(
         will.topic, will.payload, will.qos, RETAIN_HEADERS[True] in headers, headers, effect.client_id
     )
+    message.accepted = Acceptance(now_ms, was_due=True)
+    return message

@@ -7,7 +7,6 @@ from functools import partial
 
 from coordinator.subscriptions.pending_routes import SMALL_HEADER_BYTES, PendingRoutes, RoutesTooLargeError
 from coordinator.subscriptions.view import SubscriptionView
-from sluicemq.contracts import retained_record
 from sluicemq.contracts.record_sizes import room_for_routes
 from sluicemq.kafka_config.errors import KafkaNotReadyError
 
@@ -18,28 +17,18 @@ Header = tuple[str, bytes]
 MakeRoom = Callable[[Callable[[], None]], None]
 """`RoutePruner.make_room`."""
 
-_Answer = tuple[list[Header | None], Header, Sequence[Header]]
+_Answer = tuple[list[Header | None], Sequence[Header]]
 
 
 class RouteHeaders:
     """Asks the event loop, which owns the pending routes."""
 
-    def __init__(
-        self,
-        view: SubscriptionView,
-        pending: PendingRoutes,
-        read_header: Callable[[], Header],
-        make_room: MakeRoom,
-    ) -> None:
-        """`read_header` returns the tail's positions, as a header of retained records."""
+    def __init__(self, view: SubscriptionView, pending: PendingRoutes, make_room: MakeRoom) -> None:
         self._view = view
         self._pending = pending
-        self._read_header = read_header
         self._make_room = make_room
-        self.subscriptions_read = retained_record.subscriptions_header({})
-        """The tail's positions at the last call of `of`."""
         self.version: Sequence[Header] = ()
-        """`PendingRoutes.version` for QoS 1 and 2 at that time."""
+        """`PendingRoutes.version` for QoS 1 and 2 at the last call of `of`."""
         self._loop = asyncio.get_running_loop()
 
     def of(self, messages: Sequence[tuple[str, int, int]]) -> list[Header | None]:
@@ -70,14 +59,14 @@ class RouteHeaders:
         answer: Future[_Answer] = Future()
         self._loop.call_soon_threadsafe(self._answer, answer, messages)
         try:
-            headers, self.subscriptions_read, self.version = answer.result(_STEP)
+            headers, self.version = answer.result(_STEP)
         except TimeoutError:
             raise KafkaNotReadyError("the event loop does not answer") from None
         return headers
 
     def _answer(self, answer: Future[_Answer], messages: Sequence[tuple[str, int, int]]) -> None:
         try:
-            answer.set_result((list(self._headers(messages)), self._read_header(), self._pending.version(1)))
+            answer.set_result((list(self._headers(messages)), self._pending.version(1)))
         except RoutesTooLargeError:
             self._make_room(partial(self._answer, answer, messages))
         except Exception as error:  # raised in the waiting thread

@@ -15,7 +15,6 @@ from coordinator.subscriptions.requests import SubscriptionRequests
 from coordinator.subscriptions.state import SubscriptionState, compact_subscriptions
 from coordinator.subscriptions.tombstones import RecentTombstones
 from coordinator.subscriptions.view import SubscriptionView
-from sluicemq.contracts.retained_record import subscriptions_header
 from sluicemq.kafka_io import Message
 from sluicemq.kafka_io.barrier import LogBarrier
 from sluicemq.kafka_io.records import position_of
@@ -70,10 +69,6 @@ class SubscriptionService:
         return SubscriptionView(
             self._kafka, self._topic, self.partitions, self.tail, self.groups, is_stopping
         )
-
-    def read_header(self) -> tuple[str, bytes]:
-        """The `subscriptions-read` header for a retained message that is published now."""
-        return subscriptions_header(self.tail.positions)
 
     def is_clean_at(self, node: str, key: bytes) -> bool:
         """Whether a key holds a clean session's subscription at a node. Any thread may call it, after `catch_up`."""

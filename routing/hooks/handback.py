@@ -27,16 +27,22 @@ _PREFIX = "_prefix"
 def add_settlements(records: DataFrame, kafka_topic: str) -> DataFrame:
     """Follow each record of `tbmq.msg.all` that is yet to be retained with one that says that it has passed the hooks.
 
-    That one bypasses them, so it reaches `tbmq.msg.hooked` even if the message is dropped.
+    That one bypasses them, so it reaches `tbmq.msg.hooked` even if the message is dropped. A review's keeps the
+    header that names its stored value.
     """
     key = F.col("key")
+    is_of_review = F.startswith(key, F.lit(REVIEW_PREFIX.encode()))
     is_message = ~F.startswith(key, F.lit(b"\0"))
-    is_awaited = is_message & has_header(F.col("headers"), retained_record.SUBSCRIPTIONS_READ)
+    is_awaited = (is_message | is_of_review) & has_header(F.col("headers"), retained_record.ACCEPTED_AT)
+    topic = F.when(is_of_review, F.substring(key, F.lit(len(REVIEW_PREFIX) + 1), F.length(key))).otherwise(
+        key
+    )
+    reviewed = F.filter("headers", lambda found: found["key"] == REVIEWED)
     name, route = routes_header([RouteHit(SETTLE, kafka_topic, KAFKA)])
     settlement = F.struct(
-        F.concat(F.lit(KAFKA_ONLY.encode()), key).alias("key"),
+        F.concat(F.lit(KAFKA_ONLY.encode()), topic).alias("key"),
         F.lit(b"").alias("value"),
-        F.array(header(name, F.lit(route))).cast(HEADERS_DDL).alias("headers"),
+        F.concat(reviewed, F.array(header(name, F.lit(route)))).cast(HEADERS_DDL).alias("headers"),
     )
     rows = F.array(F.struct("key", "value", "headers"), F.when(is_awaited, settlement))
     return records.select(
@@ -58,7 +64,7 @@ def read_with_originals(records: DataFrame, exact_guard: bool) -> DataFrame:
     )
     publishes = read_publishes(plain, exact_guard, ["timestamp", _PREFIX], LARGEST_RECORD_BYTES)
     topic = F.when(F.col(_PREFIX) == PASSED_PREFIX, F.concat(_PREFIX, "topic")).otherwise(F.col("topic"))
-    is_to_retain = has_header(F.col("headers"), retained_record.SUBSCRIPTIONS_READ)
+    is_to_retain = has_header(F.col("headers"), retained_record.ACCEPTED_AT)
     content = (F.when(is_to_retain, F.col(name)).alias(name) for name in ("value", "headers"))
     original = F.struct(topic.alias("topic"), *content)
     return publishes.withColumns({"topic": topic, ORIGINAL: original}).drop(_PREFIX)

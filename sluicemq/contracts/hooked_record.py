@@ -9,8 +9,8 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from sluicemq.contracts import publish_record, retained_record
-from sluicemq.contracts.publish_record import SUBSCRIPTIONS_READ
-from sluicemq.contracts.retained_record import HookStamp, RecordHeaders, RetainedRecord
+from sluicemq.contracts.publish_record import ACCEPTED_AT
+from sluicemq.contracts.retained_record import Acceptance, HookStamp, RecordHeaders, RetainedRecord
 from sluicemq.contracts.routed_record import decode_id, decode_route, encode_id
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError, TopicError
@@ -30,12 +30,15 @@ TRANSFORMATIONS_TOPIC = "$SYS/router/transformations"
 """Has a retained message while there are transformations. Its stamp is the one that all values need."""
 NOTICE_PREFIX = b"\0awaited\0"
 """Before the topic, in the key of a `Notice`."""
+INTENT = NOTICE_PREFIX
+"""The key of a notice for no topic: its transaction is about to retain values (coordinator/publishing)."""
 AWAITED_SECONDS = 30.0
 """The longest that a notice makes reads wait. It outlasts a failover, but clients can subscribe without a router."""
 PAUSE_KEY = b"pause"
 """The key of a `Pause`."""
 
 _SETTLED = "settled"
+_REVIEW = b"review"
 _CERTIFICATE = re.compile(CERTIFICATE_PATTERN)
 
 
@@ -53,10 +56,12 @@ class Notice(NamedTuple):
     """Of the message in `tbmq.msg.all`."""
     is_settled: bool = False
     """It has passed them, and has left no value on this topic."""
+    is_review: bool = False
+    """What has passed them is the stored value with this position, and it has no result."""
 
     def encode(self) -> tuple[bytes, h.Headers]:
         """The key and the headers."""
-        settled = [(_SETTLED, b"1")] if self.is_settled else []
+        settled = [(_SETTLED, _REVIEW if self.is_review else b"1")] if self.is_settled else []
         return NOTICE_PREFIX + self.topic.encode(), [
             *settled,
             retained_record.id_header(self.partition, self.offset),
@@ -66,7 +71,8 @@ class Notice(NamedTuple):
     def decode(cls, key: bytes, headers: RecordHeaders) -> Notice:
         """Raises `RecordError`."""
         topic = h.text("(key)", key.removeprefix(NOTICE_PREFIX))
-        return cls(topic, *decode_id(h.first(headers, h.ID)), h.first(headers, _SETTLED) is not None)
+        settled = h.first(headers, _SETTLED)
+        return cls(topic, *decode_id(h.first(headers, h.ID)), settled is not None, settled == _REVIEW)
 
 
 class Pause(bytes):
@@ -90,6 +96,14 @@ class HookedRecord(NamedTuple):
     reviewed_topic: str | None
     """Where a review's value is stored; None if it is no review."""
 
+    @property
+    def settlement(self) -> Notice:
+        """The notice for a `SETTLE`."""
+        if self.reviewed_topic is None:
+            return Notice(self.result.topic, *self.source, is_settled=True)
+        position = self.result.partition, self.result.offset
+        return Notice(self.reviewed_topic, *position, is_settled=True, is_review=True)
+
 
 def decode(value: bytes | None, headers: RecordHeaders) -> HookedRecord:
     """Raises `RecordError` if the record is malformed."""
@@ -109,8 +123,10 @@ def decode(value: bytes | None, headers: RecordHeaders) -> HookedRecord:
         id, _, topic = reviewed.partition(b" ")
         position = decode_id(id)
         reviewed_topic = h.text(REVIEWED, topic)
-    read = retained_record.decode_offsets(h.first(own_headers, SUBSCRIPTIONS_READ))
-    return HookedRecord(route.filter, source, RetainedRecord(message, *position, read, stamp), reviewed_topic)
+    accepted = Acceptance.decode(h.first(own_headers, ACCEPTED_AT))
+    return HookedRecord(
+        route.filter, source, RetainedRecord(message, *position, accepted, stamp), reviewed_topic
+    )
 
 
 def taken_before(metadata: str) -> int:
@@ -123,25 +139,24 @@ def encode_review(stored: RetainedRecord) -> tuple[bytes, bytes, h.Headers]:
     message = stored.record if stored.stamp is None else stored.stamp.as_published(stored.record)
     headers = [
         *publish_record.encode_headers(message),
-        retained_record.subscriptions_header(dict(enumerate(stored.subscriptions_read))),
+        stored.accepted.header,
         (REVIEWED, b"%b %b" % (encode_id(stored.partition, stored.offset), stored.topic.encode())),
     ]
     return (REVIEW_PREFIX + message.topic).encode(), message.payload, headers
 
 
-def announcement(digest: str, offset: int, subscriptions_read: tuple[int, ...]) -> RetainedRecord:
+def announcement(digest: str, offset: int) -> RetainedRecord:
     """The record of `TRANSFORMATIONS_TOPIC`; a deletion if the digest is empty.
 
     Args:
         digest: Names the transformations.
         offset: A new one of partition 0 of `tbmq.msg.all`, by which it replaces earlier announcements.
-        subscriptions_read: The end of the subscription log. Later subscriptions may have been denied a value.
     """
     message = publish_record.PublishRecord(TRANSFORMATIONS_TOPIC, digest.encode(), retain=True)
-    return RetainedRecord(message, 0, offset, subscriptions_read, HookStamp(digest))
+    return RetainedRecord(message, 0, offset, stamp=HookStamp(digest))
 
 
-def moved_away(result: RetainedRecord, topic: str) -> RetainedRecord:
-    """The deletion of a stored value whose review has given it another topic."""
+def deletion_of(result: RetainedRecord, topic: str) -> RetainedRecord:
+    """The deletion of a topic's value, in the place of a result: that has another topic, or no room."""
     stamp = result.stamp and HookStamp(result.stamp.digest)
     return replace(result, record=replace(result.record, topic=topic, payload=b""), stamp=stamp)

@@ -24,11 +24,9 @@ RETAIN_HEADERS = ((h.RETAIN, b"0"), (h.RETAIN, b"1"))
 
 ROUTES_VERSION = "routes-version"
 """On QoS 1 and 2 messages, while any persistent session subscribes at QoS 0 (ADR 18)."""
-SUBSCRIPTIONS_READ = "subscriptions-read"
+ACCEPTED_AT = "accepted-at"
 """On retained messages; see `sluicemq.contracts.retained_record`."""
-_PLAIN_HEADERS = frozenset(
-    (*ROUTED_HEADERS, ROUTES_VERSION, SUBSCRIPTIONS_READ, h.MEMBER, h.PACKET_ID, h.WILL)
-)
+_PLAIN_HEADERS = frozenset((*ROUTED_HEADERS, ROUTES_VERSION, ACCEPTED_AT, h.MEMBER, h.PACKET_ID, h.WILL))
 """Those that the broker adds on a message's way. They carry neither properties nor routes."""
 _name_of = itemgetter(0)
 _UINT32 = 0xFFFF_FFFF

@@ -1,44 +1,64 @@
 """Retained messages: records of `tbmq.msg.retained`, and their copies in the logs of persistent sessions.
 
 Key = topic name (UTF-8), value = the unmodified payload; null deletes. The headers are those of the publish, then
-`subscriptions-read` and `id`, its position in `tbmq.msg.all`. The record with the highest position wins, because two
+`accepted-at` and `id`, its position in `tbmq.msg.all`. The record with the highest position wins, because two
 gateways may append here in a different order than they published.
 """
 
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from sluicemq.contracts import publish_record
 from sluicemq.contracts.publish_record import PublishRecord
 from sluicemq.contracts.routed_record import COPIES as COPIES
-from sluicemq.contracts.routed_record import ROUTED_HEADERS, RULES, decode_id, encode_id
+from sluicemq.contracts.routed_record import ROUTED_HEADERS, decode_id, encode_id
 from sluicemq.contracts.routed_record import is_copy as is_copy
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError, TopicError
 from sluicemq.formats.topics import validate_topic
 
-SUBSCRIPTIONS_READ = publish_record.SUBSCRIPTIONS_READ
-"""Header: the publishing node's offsets in the subscription log at the time of the publish. A subscription at or after
-them may miss the live message.
-"""
+ACCEPTED_AT = publish_record.ACCEPTED_AT
+"""Header: an `Acceptance`."""
 SUBSCRIBED = "subscribed"
-"""Header of a copy: `new` for a new subscription, `again` for a repeated one."""
-MOVED_TO = "moved-to"
-"""Header of a copy, before `subscribed`: the topic's present partition, if its message is from another."""
+"""Header of a copy: the id of the connection whose SUBSCRIBE it answers."""
 
 HOOKS = "hooks"
-"""Header of a value that has passed transformations, before `subscriptions-read`: their digest."""
+"""Header of a value that has passed transformations, before `accepted-at`: their digest."""
 ORIGINAL_PREFIX = "original:"
 """Begins the names of the headers before that one, which hold what the transformations have changed."""
 ORIGINAL_TOPIC, ORIGINAL_PAYLOAD = f"{ORIGINAL_PREFIX}topic", f"{ORIGINAL_PREFIX}payload"
 ORIGINAL_PROPERTIES = f"{ORIGINAL_PREFIX}properties"
 """Empty. The user properties have changed, and the published ones follow as `original:user-property:<name>`."""
 
-_NEW, _AGAIN = b"new", b"again"
+_DUE = b" due"
 
 RecordHeaders = Sequence[tuple[str, bytes | None]]
+
+
+class Acceptance(NamedTuple):
+    """When the broker accepted a message, by which a late one is recognized (coordinator/publishing/late_values.py)."""
+
+    at_ms: int = 0
+    """By the cluster's clock; 0 if it is unknown."""
+    was_due: bool = False
+    """Whether it is a will or a delayed message, which has no place among the other messages of its node."""
+
+    @property
+    def header(self) -> tuple[str, bytes]:
+        """As it is stored."""
+        return ACCEPTED_AT, b"%d%b" % (self.at_ms, _DUE if self.was_due else b"")
+
+    @classmethod
+    def decode(cls, value: bytes | None) -> Acceptance:
+        """The value of the header, if there is one; raises `RecordError`."""
+        if value is None:
+            return UNDATED
+        return cls(h.number(ACCEPTED_AT, value.removesuffix(_DUE), 1 << 53), value.endswith(_DUE))
+
+
+UNDATED = Acceptance()
 
 
 class HookStamp(NamedTuple):
@@ -86,8 +106,7 @@ class RetainedRecord:
     """Partition of the publish in `tbmq.msg.all`."""
     offset: int
     """Offset of the publish there; the highest wins."""
-    subscriptions_read: tuple[int, ...] = ()
-    """The publishing node's next offset in each partition of the subscription log."""
+    accepted: Acceptance = UNDATED
     stamp: HookStamp | None = None
     """None if it is stored as it was published."""
 
@@ -102,11 +121,6 @@ class RetainedRecord:
         return not self.record.payload
 
 
-def subscriptions_header(positions: Mapping[int, int]) -> tuple[str, bytes]:
-    """The `subscriptions-read` header for these offsets."""
-    return SUBSCRIPTIONS_READ, ",".join(str(positions[partition]) for partition in sorted(positions)).encode()
-
-
 def id_header(partition: int, offset: int) -> tuple[str, bytes]:
     """The last header: the position of the publish in `tbmq.msg.all`."""
     return h.ID, encode_id(partition, offset)
@@ -114,11 +128,10 @@ def id_header(partition: int, offset: int) -> tuple[str, bytes]:
 
 def encode_headers(retained: RetainedRecord) -> h.Headers:
     """All headers of a record."""
-    read = ",".join(map(str, retained.subscriptions_read)).encode()
     return [
         *publish_record.encode_headers(retained.record),
         *(retained.stamp.headers if retained.stamp else ()),
-        (SUBSCRIPTIONS_READ, read),
+        retained.accepted.header,
         id_header(retained.partition, retained.offset),
     ]
 
@@ -130,9 +143,9 @@ def decode(key: bytes | None, value: bytes | None, headers: RecordHeaders | None
         RecordError: It is malformed.
     """
     last = (headers or ())[-2:]
-    if len(last) < 2 or (last[0][0], last[1][0]) != (SUBSCRIPTIONS_READ, h.ID):
-        raise RecordError(f"a retained record ends with the headers {SUBSCRIPTIONS_READ} and {h.ID}")
-    (_, read), (_, id) = last
+    if len(last) < 2 or last[1][0] != h.ID:
+        raise RecordError(f"a retained record ends with the headers {ACCEPTED_AT} and {h.ID}")
+    id = last[1][1]
     record = publish_record.decode(key, value, headers)
     try:
         validate_topic(record.topic)
@@ -143,7 +156,7 @@ def decode(key: bytes | None, value: bytes | None, headers: RecordHeaders | None
         raise RecordError(f"header {h.ID} is {id!r}: expected a Kafka partition and offset")
     record.retain = True
     stamp = decode_stamp(headers[:-2]) if headers else None
-    return RetainedRecord(record, partition, offset, decode_offsets(read), stamp)
+    return RetainedRecord(record, partition, offset, Acceptance.decode(h.first(last, ACCEPTED_AT)), stamp)
 
 
 def decode_stamp(headers: RecordHeaders) -> HookStamp | None:
@@ -164,47 +177,18 @@ def is_later(message: tuple[int, int], copy: tuple[int, int], moved_to: int | No
     return offset > copy[1] if partition == copy[0] else partition == moved_to
 
 
-def encode_copy_headers(
-    retained: RetainedRecord, filter: str, *, is_new: bool, moved_to: int | None = None
-) -> h.Headers:
+def encode_copy_headers(retained: RetainedRecord, filter: str, connection_id: str) -> h.Headers:
     """The headers of a copy for one subscription, in the format of a routed record."""
     topic, id, matched = ROUTED_HEADERS
     return [
         *publish_record.encode_headers(retained.record),
-        *([] if moved_to is None else [(MOVED_TO, b"%d" % moved_to)]),
-        (SUBSCRIBED, _NEW if is_new else _AGAIN),
+        (SUBSCRIBED, connection_id.encode()),
         (topic, retained.topic.encode()),
         (id, encode_id(COPIES + retained.partition, retained.offset)),
         (matched, filter.encode()),
     ]
 
 
-@dataclass(frozen=True, slots=True)
-class CopyOf:
-    """The origin of a retained copy."""
-
-    partition: int
-    """Partition of the publish in `tbmq.msg.all`."""
-    offset: int
-    """Its offset there."""
-    is_new: bool
-    """Whether the subscription was new, in which case it gets no messages published before the copy."""
-    moved_to: int | None = None
-    """As in `is_later`."""
-
-
-def decode_copy(source_partition: int, source_offset: int, headers: RecordHeaders) -> CopyOf:
-    """The origin of a record for which `is_copy` holds. The source position comes from its `id` header."""
-    is_new = len(headers) >= 4 and headers[-4] == (SUBSCRIBED, _NEW)
-    moved_to = None
-    if len(headers) >= 5 and headers[-5][0] == MOVED_TO:
-        moved_to = h.number(MOVED_TO, headers[-5][1], RULES - COPIES)
-    return CopyOf(source_partition - COPIES, source_offset, is_new, moved_to)
-
-
-def decode_offsets(text: bytes | None) -> tuple[int, ...]:
-    """The value of `subscriptions-read`; raises `RecordError`."""
-    try:
-        return tuple(map(int, text.split(b","))) if text else ()
-    except ValueError:
-        raise RecordError(f"header {SUBSCRIPTIONS_READ} is {text!r}: expected <offset>,<offset>…") from None
+def is_copy_for(headers: RecordHeaders, connection_id: str) -> bool:
+    """Whether a copy answers a SUBSCRIBE of this connection."""
+    return len(headers) >= 4 and headers[-4] == (SUBSCRIBED, connection_id.encode())

@@ -15,7 +15,7 @@ import msgspec
 from sluicemq.contracts.deadlines import push_deadline
 from sluicemq.contracts.hooked_record import TRANSFORMATIONS_TOPIC, is_transformable
 from sluicemq.contracts.publish_record import NO_PROPERTIES, MessageProperties, PublishRecord
-from sluicemq.contracts.retained_record import HookStamp, RetainedRecord
+from sluicemq.contracts.retained_record import Acceptance, HookStamp, RetainedRecord
 from sluicemq.contracts.topic_index import TopicIndex
 from sluicemq.formats.headers import USER_PROPERTY_BYTES
 from sluicemq.formats.mount_points import TENANT_ID_PREFIX, split_client_id
@@ -63,12 +63,18 @@ class Retained(msgspec.Struct, eq=False, gc=False):
     log_partition: int
     log_offset: int
     """The position of its record in `tbmq.msg.retained`."""
-    subscriptions_read: tuple[int, ...]
-    """As in `RetainedRecord`."""
+    accepted_at_ms: int
+    was_due: bool
+    """Its `Acceptance`."""
     size: int
     """Its `charged_bytes`."""
     stamp: HookStamp | None = None
     """As in `RetainedRecord`."""
+
+    @property
+    def accepted(self) -> Acceptance:
+        """As in `RetainedRecord`."""
+        return Acceptance(self.accepted_at_ms, self.was_due)
 
     @property
     def record(self) -> PublishRecord:
@@ -109,7 +115,6 @@ class RetainedView:
         self._expiries: list[tuple[int, str, int]] = []  # a heap: when, topic, sequence
         self._expiring = 0
         self._highest: dict[int, int] = {}
-        self._last_read: tuple[int, ...] = ()
         self._sequence = 0
         self._deletion_bytes = 0
         self.charged_messages = self.charged_bytes = 0
@@ -135,6 +140,11 @@ class RetainedView:
     def get(self, topic: str) -> Retained | None:
         """A topic's retained message."""
         return self._index.get(topic)
+
+    def is_current(self, topic: str, partition: int, offset: int) -> bool:
+        """Whether the publish at this position of `tbmq.msg.all` is still the topic's retained message."""
+        held = self._index.get(topic)
+        return held is not None and (held.partition, held.offset) == (partition, offset)
 
     def find(self, filter: str) -> Iterator[Retained | None]:
         """The messages that match a filter, with pauses as in `TopicIndex.find`."""
@@ -170,9 +180,7 @@ class RetainedView:
     def winner(self, topic: str) -> RetainedRecord | None:
         """A topic's current record, which may be a deletion."""
         if (held := self._index.get(topic)) is not None:
-            return RetainedRecord(
-                held.record, held.partition, held.offset, held.subscriptions_read, held.stamp
-            )
+            return RetainedRecord(held.record, held.partition, held.offset, held.accepted, held.stamp)
         return self._deletions.get(topic)
 
     def used_offsets(self) -> set[tuple[int, int]]:
@@ -192,7 +200,7 @@ class RetainedView:
             if held is not None and held.sequence == sequence:
                 empty = replace(held.record, payload=b"")
                 stamp = held.stamp and HookStamp(held.stamp.digest)
-                gone.append(RetainedRecord(empty, held.partition, held.offset, stamp=stamp))
+                gone.append(RetainedRecord(empty, held.partition, held.offset, held.accepted, stamp))
                 self._delete(gone[-1])
         return gone
 
@@ -207,12 +215,10 @@ class RetainedView:
             self._sequence += 1
             sequence = self._sequence
         self._forget(message.topic)
-        if record.subscriptions_read != self._last_read:  # consecutive records share one tuple
-            self._last_read = record.subscriptions_read
         held = Retained(
             message.topic, message.payload, message.client_id, sys.intern(message.node), message.qos,
             message.protocol, message.properties, record.partition, record.offset, sequence, expires_at, *position,
-            self._last_read, size, record.stamp,
+            *record.accepted, size, record.stamp,
         )  # fmt: skip
         if held.size:
             self.charged_messages += 1

@@ -78,33 +78,14 @@ class StoredChange:
 
 
 @dataclass(frozen=True, slots=True)
-class SentValue:
-    """The newest retained value of a topic that a session was sent. Offsets are in `tbmq.msg.all`."""
-
-    topic: str
-    partition: int
-    at_ms: int
-    live: int = -1
-    """The newest live message that was published with RETAIN."""
-    copies: tuple[tuple[str, int], ...] = ()
-    """By filter, the copy for a new subscription."""
-    ahead: int = -1
-    """A QoS 0 copy that the downlink had not reached."""
-    publisher: str = ""
-    """The client id of the latest of `copies`."""
-
-
-@dataclass(frozen=True, slots=True)
 class StoredHistory:
-    """The subscription changes and retained values that a session's unfinished messages may predate."""
+    """The subscription changes that a session's unfinished messages may predate."""
 
     changed_at_ms: int = 0
     changes: tuple[StoredChange, ...] = ()
     """Oldest first."""
     taken: tuple[tuple[bool, int, int], ...] = ()
     """Messages from during a change: whether the session's log delivered it, source partition and offset."""
-    values: tuple[SentValue, ...] = ()
-    """Oldest first; only from the end of a connection."""
 
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen, which would triple the cost of creating one

@@ -5,7 +5,6 @@ from sluicemq.contracts.hooked_record import announcement
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.probe_record import PROBE_KEY
 from sluicemq.kafka_config.connection import Kafka
-from sluicemq.kafka_io.offsets import Offsets
 from sluicemq.kafka_io.topics import create_topics, partition_count
 from sluicemq.kafka_io.writing import driver_writer
 
@@ -22,9 +21,8 @@ def announce_transformations(kafka: Kafka, topics: KafkaTopics, digest: str) -> 
         KafkaException: Kafka is unavailable.
     """
     writer = driver_writer(kafka)
-    ends = Offsets(kafka).ends(topics.subscriptions)
     _, offset = writer.write(topics.publishes, PROBE_KEY.encode(), b"", partition=0)
-    record = announcement(digest, offset, tuple(ends[partition] for partition in sorted(ends)))
+    record = announcement(digest, offset)
     value = record.record.payload or None
     writer.write(
         topics.retained, record.topic.encode(), value, headers=retained_record.encode_headers(record)

@@ -17,7 +17,7 @@ from sluicemq.spark.cluster import Cluster
 from sluicemq.spark.log import read_compacted
 from sluicemq.spark.selection import MAX_AHEAD, select_messages
 
-_OWN_HEADERS = 2  # the broker appends `subscriptions-read` and `id` to those of the publish
+_OWN_HEADERS = 2  # the broker appends `accepted-at` and `id` to those of the publish
 _INT32, _UINT32, _INT64 = (1 << 31) - 1, (1 << 32) - 1, (1 << 63) - 1
 
 

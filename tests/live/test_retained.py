@@ -17,6 +17,7 @@ from sluicemq.contracts import retained_record
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.publish_record import PublishRecord
 from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.kafka_io.clients import new_producer
 from tests.live.conftest import Connecting
 from tests.live.peers import V3_1, V3_1_1, V5, Peer, eventually, sibling, within
@@ -392,3 +393,21 @@ async def test_a_slow_client_gets_more_retained_messages_than_its_queue_limit(
             )
             producer.produce(names.retained, None, f"{topic}/{number}".encode(), headers=headers)  # type: ignore[arg-type]
         assert not producer.flush(60)
+
+
+@pytest.mark.also_real
+async def test_a_late_message_replaces_no_newer_value(
+    stack: Stack, connect: Connecting, gw2: MqttAddress, publisher: Peer, topic: str
+) -> None:
+    watcher, reader = await connect(gw2), await connect(gw2)
+    await watcher.subscribe(topic, qos=1)
+    await publisher.publish(topic, "locked", retain=True)
+    producer = new_producer(stack.kafka)
+    headers = [("qos", b"1"), ("retain", b"1")]
+    producer.produce(
+        KafkaTopics().inbox, b"unlocked", topic.encode(), headers=headers, timestamp=epoch_ms() - 60_000
+    )
+    assert not await asyncio.to_thread(producer.flush, 30)
+    assert await watcher.payloads(3) == ["locked", "unlocked", "locked"]
+    await reader.subscribe(topic, qos=1)
+    assert await until(reader, publisher, topic) == [("locked", True)]

@@ -61,8 +61,9 @@ class Hooks:
     def apply(self, partition, topic, payload, headers):
         """Yields (action, source partition, topic, payload, headers). Without an action, the router delivers it."""
         yield from self._results(partition, topic, payload, headers)
-        if not topic.startswith("\0") and h.first(headers, retained_record.SUBSCRIPTIONS_READ) is not None:
-            yield SETTLE, partition, topic, b"", []
+        topic = topic.removeprefix(REVIEW_PREFIX)
+        if not topic.startswith("\0") and h.first(headers, retained_record.ACCEPTED_AT) is not None:
+            yield SETTLE, partition, topic, b"", [header for header in headers if header[0] == REVIEWED]
 
     def _results(self, partition, topic, payload, headers):
         if topic.startswith(PASSED_PREFIX):
@@ -78,7 +79,7 @@ class Hooks:
         if is_new and not is_moved:
             yield None, partition, *result, headers
         action = PUBLISH if is_new and is_moved else RETAIN
-        if h.first(headers, retained_record.SUBSCRIPTIONS_READ) is not None:
+        if h.first(headers, retained_record.ACCEPTED_AT) is not None:
             value = payload and result[1]
             changes = [(retained_record.ORIGINAL_TOPIC, topic.encode())] * is_moved
             changes += [(retained_record.ORIGINAL_PAYLOAD, payload)] * (value != payload)

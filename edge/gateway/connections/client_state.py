@@ -14,7 +14,6 @@ from sluicemq.formats.mount_points import MountPoint, split_client_id
 if TYPE_CHECKING:
     from edge.gateway.connections.held_messages import HeldMessages
     from edge.gateway.matching.history import SubscriptionHistory
-    from edge.gateway.matching.last_sent import LastSent
     from edge.gateway.matching.move import Move
     from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
     from sluicemq.identity.rules import Permissions
@@ -59,7 +58,6 @@ class ClientState:
         "is_persistent",
         "is_will_triggered",
         "keep_alive",
-        "last_sent",
         "login",
         "max_subscriptions",
         "mount",
@@ -129,7 +127,6 @@ class ClientState:
         """Delivers from that log, from just before CONNACK to the end of the connection."""
         self.history: SubscriptionHistory | None = None
         """The earlier subscriptions of its persistent session, while messages may predate a change."""
-        self.last_sent: LastSent | None = None
         """The retained values that its persistent session was sent last."""
         self.move: Move | None = None
         """Set if its persistent session has come from another node with subscriptions."""

@@ -577,13 +577,11 @@ class Connection(ClientState, asyncio.Protocol):
         return True
 
     def forget_old_history(self) -> None:
-        """Drop the earlier subscriptions and values, unless a message from their time may be queued or in transit."""
+        """Drop the earlier subscriptions, unless a message from their time may be queued or in transit."""
         if self.feed is None or self.core.in_flight or self.feed.progress() is not None:
             return
         if self.history and not self.history.is_recent:
             self.history = None
-        if self.last_sent:
-            self.last_sent.forget_old()
 
     def registered(self) -> None:
         """The cluster has granted the session of a client that was accepted provisionally."""

@@ -13,6 +13,7 @@ from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.announcements import Announcements
+from edge.gateway.delivery.copy_checks import CopyChecks
 from edge.gateway.delivery.read_ahead import DeliveryMemory
 from edge.gateway.delivery.requeuing import Requeuing
 from edge.gateway.delivery.sender import Sender
@@ -50,9 +51,10 @@ class Feeds[FeedT: SessionFeed]:
     def _sender(self, connection: Connection, log_name: str) -> Sender:
         find = partial(self._local.counting, connection)
         announcements = Announcements(connection, self._events, find)
+        copies = CopyChecks(self._link, connection.id)
         memory = self._memory
         return Sender(
-            connection, log_name, self._counters, find, memory.writes, memory.decoder, announcements
+            connection, log_name, self._counters, find, memory.writes, memory.decoder, copies, announcements
         )
 
     def _requeuing(self, connection: Connection, declined: Callable[[Sequence[Message]], None]) -> Requeuing:

@@ -13,11 +13,11 @@ from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.drop_log import count_dropped
 from edge.gateway.connections.unsent import WRITE_BYTES
 from edge.gateway.delivery.announcements import Announcements
+from edge.gateway.delivery.copy_checks import CopyChecks
 from edge.gateway.delivery.decoding import Decoder, decode
 from edge.gateway.delivery.large_writes import Claim, LargeWrites
 from edge.gateway.delivery.taken_ids import TakenIds
 from edge.gateway.matching.history import DeliveryPath, SubscriptionHistory
-from edge.gateway.matching.last_sent import LastSent
 from edge.gateway.matching.local import FindSubscriptions, Subscription
 from edge.gateway.matching.overlaps import together
 from edge.mqtt.errors import LocalProtocolError
@@ -68,6 +68,7 @@ class Sender:
         find: FindSubscriptions,
         writes: LargeWrites,
         decoder: Decoder,
+        copies: CopyChecks,
         announcements: Announcements,
     ) -> None:
         """Prepare to send.
@@ -79,6 +80,7 @@ class Sender:
             find: Looks up the client's subscriptions that match a message.
             writes: The node's.
             decoder: The node's.
+            copies: The connection's. Its feed sends a retained copy only once that is decided.
             announcements: The connection's.
         """
         self.connection = connection
@@ -92,8 +94,7 @@ class Sender:
         self._is_writing = False
         """Whether it has begun the message of its claim."""
         self._unwritten = 0
-        connection.last_sent = connection.last_sent or LastSent()
-        self._last_sent = connection.last_sent
+        self.copies = copies
         self.reserved: set[int] = set()
         """Packet ids from PUBREC until PUBCOMP is durable. Until then, another node would repeat the PUBREL, and so
         release a later message with the same id before resending it (I5)."""
@@ -300,12 +301,11 @@ class Sender:
             earlier = Earlier.PROBABLY_SENT
         dup = earlier in _WITH_DUP
         self._may_be_open = dup and qos == 2
-        had_filter = message.is_copy and history is not None and history.highest_qos(message.filter) > 0
-        is_outdated = bool(matching) and not self._last_sent.record_if_current(
-            message, matching, retain=record.retain, publisher=record.client_id, had_filter=had_filter
-        )
-        if is_outdated and not was_sent:  # a lost node has left it out too
-            return None
+        if message.is_copy:
+            if self.copies.is_overtaken(message) and not was_sent:
+                return None
+        elif record.retain and not message.is_shared:
+            self.copies.sent_value(message)
         if self.sends_positions:
             _add_position(outgoing, message)
         # Only a certain resend outlives its expiry. A lost node may have dropped this one, and sent newer ones since.

@@ -134,11 +134,12 @@ class RemoteLink(Link):
         self._epoch = epoch
         unanswered = self._queries
         self._queries = {}
-        if self.served.is_set():
+        was_served = self.served.is_set()
+        if was_served:
             self._notify(CoordinatorChanged())
         self.served.set()
         for query, answered in unanswered.values():
-            self.ask(query, answered)
+            self.ask(query.repeated() if was_served else query, answered)
 
     def _notify(self, event: Event) -> None:
         for listener in self._listeners[type(event)]:

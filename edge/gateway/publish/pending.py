@@ -9,6 +9,8 @@ from edge.mqtt.properties import NO_PROPERTIES, content_bytes
 from edge.mqtt.reason_codes import ReasonCode
 from sluicemq.contracts.link.port import InboundMessage, Result
 from sluicemq.contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_headers
+from sluicemq.contracts.retained_record import Acceptance
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.telemetry.stall_watchdog import StallWatchdog
 
 _OVERHEAD_BYTES = 512  # approximate memory of a pending publish, without its topic, payload and properties
@@ -38,6 +40,7 @@ class PendingPublish(InboundMessage):
         self.client_id = connection.client_id
         self.connection_id = connection.id
         self.exchange = packet.packet_id if packet.qos == 2 and connection.is_persistent else 0
+        self.accepted = Acceptance(epoch_ms()) if packet.retain else None
         self._owner = owner
         self.connection = connection
         self.packet_id = packet.packet_id

@@ -18,7 +18,6 @@ from edge.gateway.connections.session_handle import Phase, SessionHandle
 from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.persistent_sessions import PersistentSessions
 from edge.gateway.matching.history import SubscriptionHistory
-from edge.gateway.matching.last_sent import LastSent
 from edge.gateway.monitoring.client_details import reason_name
 from edge.gateway.sessions.awaited_ends import AwaitedEnds
 from edge.gateway.sessions.connect_policy import ConnectPolicy
@@ -225,9 +224,6 @@ class Clients:
             handle.is_persistent = True  # its queue is served even if the expiry is now 0
         if answer.history is not None and answer.history.changes:
             self._registry[handle].history = SubscriptionHistory(answer.history)
-        # Unless it is known what was sent, a newer value could suppress the resend of an open QoS 2 delivery.
-        if answer.history is not None and not answer.is_sent_unknown:
-            self._registry[handle].last_sent = LastSent(answer.history.values)
         self._delivery.resume(self._registry[handle], answer, partial(self._accept, handle))
 
     def rejected(self, answer: Rejected) -> None:
@@ -513,6 +509,4 @@ def _is_superseded(connection: Connection, handle: SessionHandle, other: Session
 
 
 def _stored_history(connection: Connection) -> StoredHistory | None:
-    history = None if connection.history is None else connection.history.stored()
-    values = () if connection.last_sent is None else connection.last_sent.stored()
-    return replace(history or StoredHistory(), values=values) if values else history
+    return None if connection.history is None else connection.history.stored()

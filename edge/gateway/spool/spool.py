@@ -3,6 +3,8 @@
 import asyncio
 import json
 import logging
+import math
+import time
 from collections import deque
 from collections.abc import Callable
 from contextlib import ExitStack
@@ -23,7 +25,9 @@ from sluicemq.telemetry.node.indicators import Indicators
 
 log = logging.getLogger(__name__)
 
-_BEHIND = 5.0  # seconds that the oldest message may wait before the edge counts as cut off
+_BEHIND = (
+    5.0  # seconds that the oldest message may wait; if none is forwarded for so long, the edge is cut off
+)
 _RECHECK = 0.25  # seconds between checks of that, while a retained message waits
 _CLOCKS = "clocks"  # the note that holds `SpoolBacklog.checked`
 _CHECKED_STREAMS = 32
@@ -67,6 +71,7 @@ class Spool:
         self._retained: deque[tuple[int, InboundMessage]] = deque()
         self._timer: asyncio.TimerHandle | None = None
         self._advanced = asyncio.Event()
+        self._advanced_at = -math.inf
         log.info("The spool %s holds %d messages", database.path, self.backlog.messages)
 
     @property
@@ -78,6 +83,11 @@ class Spool:
     def is_behind(self) -> bool:
         """Whether a new message would take long to reach the cluster."""
         return not self.is_draining or self.backlog.age > _BEHIND
+
+    @property
+    def _is_cut_off(self) -> bool:
+        """Whether the messages are not on their way to the cluster, however slowly."""
+        return not self.is_draining or min(self.backlog.age, time.monotonic() - self._advanced_at) > _BEHIND
 
     @property
     def indicators(self) -> Indicators:
@@ -112,7 +122,7 @@ class Spool:
         return not message.topic.startswith(BROKERS)
 
     def publish(self, message: InboundMessage) -> None:
-        """Settle a message after fsync (I1). A retained one also waits for the cluster (I9), unless `is_behind`."""
+        """Settle a message after fsync (I1). A retained one also waits for the cluster (I9), unless that is cut off."""
         waits = message.retain and message.qos
         self._writer.add(message, partial(self._hold, self.last + 1, message) if waits else message.settle)
         if message.exchange:
@@ -136,6 +146,7 @@ class Spool:
         """Called when forwarded batches have been removed from the backlog."""
         self._writer.delete_forwarded()
         self._advanced.set()
+        self._advanced_at = time.monotonic()
         self._release_retained()
 
     async def forwarded(self) -> None:
@@ -158,8 +169,8 @@ class Spool:
 
     def _release_retained(self) -> None:
         retained = self._retained
-        is_behind = self.is_behind
-        while retained and (is_behind or retained[0][0] <= self.backlog.forwarded):
+        is_cut_off = self._is_cut_off
+        while retained and (is_cut_off or retained[0][0] <= self.backlog.forwarded):
             retained.popleft()[1].settle(DURABLE)
         if retained and self._timer is None:
             self._timer = asyncio.get_running_loop().call_later(_RECHECK, self._recheck)

@@ -169,8 +169,6 @@ class NodeSubscriptions:
             if unchanged and connection.core.state is not State.CLOSED:
                 self._compare(connection, unchanged, writes)
 
-        if granted.history is not None:
-            self._registry.retained.resume(connection, granted.history.values)
         pending = PendingWrites(partial(self._writer.when_written, connection.client_id, done))
         if granted.moved and stored and connection.is_persistent:
             self._note_move(connection, pending.add())

@@ -26,7 +26,6 @@ from edge.gateway.subscriptions.authorization import (
 from edge.gateway.subscriptions.exclusive import Exclusive, unwrapped
 from edge.gateway.subscriptions.floors import SubscriptionFloors
 from edge.gateway.subscriptions.registry import Registry
-from edge.gateway.subscriptions.retained.reading import FilterLookup
 from edge.gateway.subscriptions.retained.service import PendingPacket
 from edge.gateway.subscriptions.share_claims import ShareClaims
 from edge.gateway.subscriptions.transitions import Transitions
@@ -230,7 +229,6 @@ class PacketHandler:
                 self._retained.add_filter(
                     pending, position, part.request.subscriptions[position], is_new=False
                 )
-            self._retained.asked(pending, is_writing=False)
         written()
 
     def _apply_quota(self, connection: Connection, parts: list[_Part]) -> None:
@@ -258,7 +256,6 @@ class PacketHandler:
                 for position, _ in part.accepted():
                     if subscription := self._add(pending, part.request, position, floors, writes):
                         added.append((part.request, position, subscription))
-                self._retained.asked(pending, is_writing=bool(added))
             if added:
                 subscriptions = [subscription for _, _, subscription in added]
                 self._writer.report_added(connection, subscriptions, partial(writes.expect, reported))
@@ -287,9 +284,8 @@ class PacketHandler:
         connection = pending.connection
         wanted = unwrapped(request.subscriptions[position])
         held = self._registry.get(connection, wanted.filter)
-        lookup = None
         if connection.core.state is not State.CLOSED:
-            lookup = self._retained.add_filter(pending, position, wanted, is_new=held is None)
+            self._retained.add_filter(pending, position, wanted, is_new=held is None)
         if held is not None and self._is_repeat(connection, wanted, request):
             return None
         subscription = session_event.Subscription(
@@ -303,7 +299,7 @@ class PacketHandler:
             request.by_administrator,
         )
         self._registry.add(connection, subscription)
-        durable = writes.expect(partial(self._written, request, position, lookup))
+        durable = writes.expect(partial(self._written, request, position))
         self._writer.put(connection, subscription, durable)
         return subscription
 
@@ -311,16 +307,15 @@ class PacketHandler:
         begun, written = self._begin(connection, parts, done)
         removed = []
         with self._changing(connection, _accepted(parts), written) as writes:
-            for part, pending in begun:
+            for part, _ in begun:
                 for position, filter in part.accepted():
                     ended = self._remove(connection, filter)
                     if not ended:
                         part.request.reasons[position] = ReasonCode.NO_SUBSCRIPTION_EXISTED
                     for ended_filter in ended:
-                        durable = writes.expect(partial(self._written, part.request, position, None))
+                        durable = writes.expect(partial(self._written, part.request, position))
                         self._writer.delete(connection, ended_filter, durable)
                     removed += ended
-                self._retained.asked(pending)
             self._writer.report_removed(connection, removed, writes.expect)
 
     def _remove(self, connection: Connection, filter: str) -> list[str]:
@@ -381,11 +376,9 @@ class PacketHandler:
         finish: Callable[[Done], None] = self._transitions.begin(connection, before)
         writes.done()
 
-    def _written(self, request: _Request, position: int, lookup: FilterLookup | None, result: Result) -> None:
+    def _written(self, request: _Request, position: int, result: Result) -> None:
         if result.error is not None:
             request.reasons[position] = ReasonCode.UNSPECIFIED_ERROR
-        elif lookup is not None:
-            self._retained.placed(lookup, result)
 
 
 def _accepted(parts: Iterable[_Part]) -> list[str]:

@@ -3,6 +3,8 @@
 A class's name and its field names are the wire format, so a change of them needs a new cluster version.
 """
 
+from typing import Self
+
 import msgspec
 
 from sluicemq.formats.errors import RecordError
@@ -18,6 +20,10 @@ class Event(msgspec.Struct, frozen=True, omit_defaults=True):
 
 class Query[AnswerT: Event](Request, frozen=True):
     """A request with one answer. Repeating it must be harmless: a new coordinator is asked again."""
+
+    def repeated(self) -> Self:
+        """What the new coordinator is asked."""
+        return self
 
 
 class CoordinatorChanged(Event, frozen=True):

@@ -13,6 +13,7 @@ from enum import StrEnum
 from typing import NamedTuple, Protocol
 
 from sluicemq.contracts.link.messages import Event, Query, Request
+from sluicemq.contracts.retained_record import Acceptance
 from sluicemq.formats.headers import Headers
 
 
@@ -57,6 +58,7 @@ class InboundMessage:
     """A message on its way to `tbmq.msg.all`. The sender subclasses it to receive the result."""
 
     __slots__ = (
+        "accepted",
         "client_id",
         "connection_id",
         "exchange",
@@ -79,6 +81,8 @@ class InboundMessage:
     """Empty if no client published it."""
     exchange: int
     """The packet id of a persistent session's QoS 2 publish, otherwise 0. The coordinator logs that exchange."""
+    accepted: Acceptance | None
+    """Only with RETAIN; None for now."""
 
     def __init__(
         self,
@@ -99,6 +103,7 @@ class InboundMessage:
         self.client_id = client_id
         self.connection_id = connection_id
         self.exchange = exchange
+        self.accepted = None
 
     def is_withdrawn(self) -> bool:
         """Whether it must not be written any more; it is then settled with `FENCED`."""

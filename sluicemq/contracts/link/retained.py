@@ -1,6 +1,6 @@
 """How an edge reads retained messages: one read per SUBSCRIBE, in pages (ADR 15)."""
 
-from typing import Annotated
+from typing import Annotated, Self, override
 
 import msgspec
 
@@ -8,11 +8,12 @@ from sluicemq.contracts.link.messages import Event, Query, Request
 from sluicemq.contracts.publish_record import MessageProperties
 
 MAX_PAGE_BYTES = 256 << 10
+MAX_CHECKED = 1_000
+"""Copies in one `CheckCopies`."""
 
 Snapshot = Annotated[tuple[int, ...], msgspec.Meta(max_length=10_000)]
 """The next offset of each partition of `tbmq.msg.retained`. It means the same to every coordinator."""
 _Text = Annotated[str, msgspec.Meta(min_length=1, max_length=65_535)]
-_Index = Annotated[int, msgspec.Meta(ge=0, lt=10_000)]
 _PageBytes = Annotated[int, msgspec.Meta(ge=0, le=MAX_PAGE_BYTES)]
 
 
@@ -24,12 +25,11 @@ class RetainedFilter(msgspec.Struct, frozen=True, array_like=True):
     filter: _Text
     qos: Annotated[int, msgspec.Meta(ge=0, le=2)]
     no_local: bool = False
-    created_at: tuple[_Index, int] | None = None
-    """The partition and offset of a new subscription in its log; None if it existed before."""
-    topic: _Text | None = None
-    """If set, only this one of the filter's topics is wanted."""
-    received_by: Annotated[tuple[_Text, ...], msgspec.Meta(max_length=200)] | None = ()
-    """For a persistent session's new subscription, its earlier filters that overlap this one; None if any may."""
+    received_by: Annotated[tuple[_Text, ...], msgspec.Meta(max_length=200)] | None = None
+    """For a persistent session's new subscription, its earlier filters that overlap this one.
+
+    None if the session may already receive any of the filter's topics.
+    """
 
 
 class RetainedCopy(msgspec.Struct, frozen=True, array_like=True):
@@ -60,19 +60,14 @@ class RetainedPage(Event, frozen=True):
     """The coordinator does not know the read. Restart it with its snapshot."""
     queued_end: int = 0
     """The offset after the read's last copy in a persistent session's log; 0 if there is none."""
-
-
-class PrepareRetainedRead(Request, frozen=True):
-    """Optional: enters a read's barrier early, while the subscriptions are being written."""
-
-    read_id: int
+    is_refused: bool = False
+    """The read `is_repeat`, and an earlier coordinator may have queued its QoS 2 copies. They are left out."""
 
 
 class ReadRetained(Query[RetainedPage], frozen=True):
-    """Opens a read, which sees every retained publish that was acknowledged before its id was chosen (I9)."""
+    """Opens a read, which sees every retained publish that has no route to its durable subscriptions (I9)."""
 
     read_id: int
-    """Increases within an incarnation."""
     client_id: _Text
     filters: Annotated[tuple[RetainedFilter, ...], msgspec.Meta(max_length=1_000)]
     max_bytes: _PageBytes = MAX_PAGE_BYTES
@@ -81,10 +76,16 @@ class ReadRetained(Query[RetainedPage], frozen=True):
     is_persistent: bool = False
     """If so, QoS 1 and 2 copies are not in the pages: they are durable in the session's log before the answer."""
     is_application: bool = False
-    missed_since: Snapshot | None = None
-    """Read only later messages that were published without a route to the subscription."""
+    connection_id: str = ""
+    floors: Snapshot = ()
+    """The offsets of `tbmq.msg.all` up to which the new subscriptions get no live message."""
+    is_repeat: bool = False
     restart_at: Snapshot | None = None
     """Repeat the pages of a lost read. Nothing is queued again."""
+
+    @override
+    def repeated(self) -> Self:
+        return msgspec.structs.replace(self, is_repeat=True)
 
 
 class NextRetainedPage(Query[RetainedPage], frozen=True):
@@ -102,10 +103,17 @@ class CancelRetainedRead(Request, frozen=True):
     read_id: int
 
 
-class RetainedMissed(Event, frozen=True):
-    """A new subscription of this read may have missed a retained publish. Sent once; read with `missed_since`."""
+class ReplacedCopies(Event, frozen=True):
+    """The copies whose topics have another value by now, or none."""
 
-    read_id: int
+    indexes: tuple[int, ...] = ()
+
+
+class CheckCopies(Query[ReplacedCopies], frozen=True):
+    """Compares copies from a session's log with every retained publish that has been routed."""
+
+    copies: Annotated[tuple[tuple[_Text, int, int], ...], msgspec.Meta(max_length=MAX_CHECKED)]
+    """The topic of each, and the partition and offset of its publish."""
 
 
 def filter_weight(filter: str) -> int:

@@ -59,7 +59,7 @@ def test_only_operators_see_what_has_not_passed_the_transformations(log_in, clus
     viewer, operator = log_in(UserRole.VIEWER), log_in(UserRole.OPERATOR)
     assert reveals(viewer) == list(READS)
 
-    store(cluster, announcement("digest", 11, ()))
+    store(cluster, announcement("digest", 11))
     assert reveals(viewer) == []
     assert reveals(operator) == list(READS)
     assert [(row["path"], row["value"]) for row in viewer.get("/topic-tree").json()["items"]] == [
@@ -69,8 +69,8 @@ def test_only_operators_see_what_has_not_passed_the_transformations(log_in, clus
         answer = viewer.get(path)
         assert (answer.status_code, "transformations" in answer.json()["detail"]) == (403, True), path
 
-    store(cluster, announcement("edited", 12, ()))
+    store(cluster, announcement("edited", 12))
     assert viewer.get("/retained/message?topic=door").status_code == 404
 
-    store(cluster, announcement("", 13, ()))
+    store(cluster, announcement("", 13))
     assert reveals(viewer) == list(READS)

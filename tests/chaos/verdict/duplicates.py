@@ -34,14 +34,28 @@ def _check_topic(evidence: Evidence, subscriber: Subscriber, reception: Receptio
         message, copies = reception.messages[number], [Copy(session, arrival) for arrival in arrivals]
         of_receiver = partial(resent_to, evidence, subscriber)
         of_cluster = partial(_made_by_failure, evidence, subscriber, message, copies)
+        if late := _behind_late_values(evidence, reception, message, receiver):
+            of_cluster = partial(lambda late, others, copy: late + others(copy), late, of_cluster)
         for copy, causes in explain_repeats(
             message, copies, receiver, subscriber.deadlines, of_receiver, of_cluster
         ):
             repeated = f"{message.described} is repeated for {session.receiver(copy.arrival)}"
-            if causes and copy.arrival in misplaced:
+            if causes and copy.arrival in misplaced and not late:
                 yield case.violated(f"{repeated}, out of order")
             else:
                 yield case.violated(repeated).unless(*causes)
+
+
+def _behind_late_values(
+    evidence: Evidence, reception: Reception, value: Message, receiver: str
+) -> list[Cause]:
+    """A retained value below QoS 2 is repeated behind each older one that reaches the cluster after it."""
+    earlier = reception.messages[: value.number] if value.retain and value.qos < 2 else ()
+    return [
+        Cause(Excuse.LATE_VALUE, f"{value} behind {older}, for {receiver}", older.sent_at, 1)
+        for older in earlier
+        if older.retain and evidence.health.may_follow(older, value)
+    ]
 
 
 def _misplaced(reception: Reception) -> Iterator[Arrival]:

@@ -5,6 +5,7 @@ No Local needs no check of its own: `receptions` takes such a subscription for n
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from itertools import product
 from typing import NamedTuple
 
@@ -37,10 +38,10 @@ def check_options(evidence: Evidence) -> Iterator[Case]:
             if has_asked or any(
                 arrival.identifiers or arrival.keeps_retain for arrival in reception.arrivals
             ):
-                yield from _check_topic(subscriber, reception)
+                yield from _check_topic(evidence, subscriber, reception)
 
 
-def _check_topic(subscriber: Subscriber, reception: Reception) -> Iterator[Case]:
+def _check_topic(evidence: Evidence, subscriber: Subscriber, reception: Reception) -> Iterator[Case]:
     case, filters = Case(Guarantee.SUBSCRIPTIONS, "options"), _versions_by_filter(reception.changes)
     for arrival in reception.arrivals:
         message = reception.messages[arrival.number]
@@ -55,11 +56,26 @@ def _check_topic(subscriber: Subscriber, reception: Reception) -> Iterator[Case]
         if any(_explains(choice, message, arrival) for choice in choices if choice or may_lack_any):
             yield case
             continue
+        without_retain = replace(message, retain=False)
+        if _may_lack_retain(evidence, reception, message) and any(
+            _explains(choice, without_retain, arrival) for choice in _of_all_filters(possible)
+        ):
+            yield case
+            continue
         yield case.violated(
             f"{message.described} reached {subscriber.session.receiver(arrival)} with the identifiers"
             f" {list(arrival.identifiers)} and retain={arrival.retain or arrival.keeps_retain:d},"
             " which its subscriptions did not ask for"
         )
+
+
+def _may_lack_retain(evidence: Evidence, reception: Reception, value: Message) -> bool:
+    """A value that reaches the cluster after a newer one loses RETAIN, and so does the newer one's repeat."""
+    pairs = (sorted((value, other), key=lambda message: message.number) for other in reception.messages)
+    return any(
+        older is not newer and older.retain and newer.retain and evidence.health.may_follow(older, newer)
+        for older, newer in pairs
+    )
 
 
 def _versions_by_filter(changes: Sequence[Change]) -> list[list[_Version]]:

@@ -4,18 +4,20 @@ from collections.abc import Iterator, Sequence
 from math import nextafter
 
 from sluicemq.formats.topics import parse_share
-from tests.chaos.history import GATEWAY, KAFKA, NEVER, ROLES, Arrival, Change, Message
+from tests.chaos.history import GATEWAY, KAFKA, NEVER, Arrival, Change, Message
 from tests.chaos.verdict.cases import Case, Guarantee
 from tests.chaos.verdict.duplicates import resent_to
 from tests.chaos.verdict.excuses import Cause, Excuse
-from tests.chaos.verdict.health import DUE, IN_TRANSIT, RECENT, Health
+from tests.chaos.verdict.health import DUE, IN_TRANSIT, Health
 from tests.chaos.verdict.periods import Period
 from tests.chaos.verdict.receivers import Evidence, Subscriber
 from tests.chaos.verdict.repeats import Copy
 from tests.chaos.verdict.subscriptions import UNSUBSCRIBED, Reception
 
-_Place = tuple[int, int | None]
-"""A SUBSCRIBE's index, and the value that raced with it, or None for its one copy."""
+_CLOCKS = 1.5
+"""Seconds by which the times of two messages on different nodes can appear closer than they are."""
+_Place = int
+"""A SUBSCRIBE's index."""
 
 
 def check_retained(evidence: Evidence) -> Iterator[Case]:
@@ -33,7 +35,8 @@ def check_retained(evidence: Evidence) -> Iterator[Case]:
                 and not parse_share(change.filter)
                 and not subscriber.session.skips_copies
             ]
-            yield from _check_progress(evidence.health, reception)
+            if not subscriber.is_member:  # A share group has no order.
+                yield from _check_progress(evidence.health, reception)
             yield from _check_copies(evidence, subscriber, reception, subscribes)
             for change in subscribes:
                 earlier = [
@@ -43,10 +46,19 @@ def check_retained(evidence: Evidence) -> Iterator[Case]:
                 ]
                 if earlier and change.qos and change.acknowledged_at < NEVER:
                     yield _check_read(evidence, subscriber, reception, change, earlier)
-                yield from _check_race(evidence, subscriber, reception, change)
+                yield from _check_race(subscriber, reception, change)
 
 
 def replacing(health: Health, older: Message, newer: Message, whom: str, bound: int) -> list[Cause]:
+    """The cause, if an older value can be stored in the place of a newer one.
+
+    A resend is a new message, and no broker can order two messages that are closer together than its clocks.
+    """
+    is_close = newer.sent_at < older.acknowledged_at + older.delay + _CLOCKS
+    return _following(health, older, newer, whom, bound) if is_close or older.max_copies > 1 else []
+
+
+def _following(health: Health, older: Message, newer: Message, whom: str, bound: int) -> list[Cause]:
     """The cause, if an older value can have reached the cluster after a newer one."""
     if not health.may_follow(older, newer):
         return []
@@ -105,12 +117,10 @@ def _check_read(
     return case.violated(f"the value {current.described} is missing for {event}", due_at).unless(*causes)
 
 
-def _check_race(
-    evidence: Evidence, subscriber: Subscriber, reception: Reception, subscribe: Change
-) -> Iterator[Case]:
+def _check_race(subscriber: Subscriber, reception: Reception, subscribe: Change) -> Iterator[Case]:
     """A value that is published during a SUBSCRIBE arrives as a copy or live, or a newer one does.
 
-    Only a lasting subscription above QoS 0 shows that, and only if nothing has failed at that moment.
+    Only a lasting subscription above QoS 0 shows that.
     """
     asked_at, answered_at, messages = subscribe.sent_at, subscribe.acknowledged_at, reception.messages
     racing = [
@@ -126,8 +136,6 @@ def _check_race(
     value, case = racing[-1], Case(Guarantee.RETAINED, "values during a SUBSCRIBE")
     settled_at = max(answered_at, value.acknowledged_at)
     due_at = subscriber.deadlines.clock.after(settled_at, DUE)
-    if evidence.health.outages(value.sent_at, settled_at + RECENT, "", ROLES):
-        return
     arrived = (messages[arrival.number] for arrival in reception.arrivals if asked_at < arrival.at <= due_at)
     if any(other.retain and other.number >= value.number for other in arrived):
         yield case
@@ -170,7 +178,7 @@ def _may_be_in_spool(evidence: Evidence, value: Message, at: float) -> bool:
 def _check_copies(
     evidence: Evidence, subscriber: Subscriber, reception: Reception, subscribes: Sequence[Change]
 ) -> Iterator[Case]:
-    """Each SUBSCRIBE brings one copy, and one of each value that was published while it took effect."""
+    """Each SUBSCRIBE brings one copy. A coordinator's failure can repeat it below QoS 2."""
     case, session = Case(Guarantee.RETAINED, "copies"), subscriber.session
     copies = [Copy(session, arrival) for arrival in reception.arrivals if arrival.retain]
     deadlines = (
@@ -193,14 +201,11 @@ def _check_copies(
             for index, subscribe in enumerate(subscribes)
             if subscribe.sent_at < arrival.at <= deadlines[index]
         ]
-        places: list[_Place] = [(index, None) for index, _ in asked]
-        places = [
-            (index, value.number) for index, subscribe in asked if _has_raced(evidence, value, subscribe)
-        ] + places
+        places = [index for index, _ in asked]
         if _assign(places, answered, set()):
             yield case
             continue
-        for _, subscribe in asked:
+        for _, subscribe in asked if arrival.qos < 2 else ():
             for failure in evidence.history.failed(
                 subscribe.sent_at, subscribe.acknowledged_at, (GATEWAY, KAFKA)
             ):
@@ -219,12 +224,6 @@ def _assign(places: list[_Place], taken: dict[_Place, list[_Place]], tried: set[
                 taken[place] = places
                 return True
     return False
-
-
-def _has_raced(evidence: Evidence, value: Message, subscribe: Change) -> bool:
-    """Whether a value may have reached the cluster between a SUBSCRIBE and its route."""
-    stored_at = max(value.delivered_at, evidence.health.ready_at(value))
-    return subscribe.sent_at < stored_at and value.sent_at < subscribe.acknowledged_at + RECENT
 
 
 def _check_progress(health: Health, reception: Reception) -> Iterator[Case]:
@@ -247,7 +246,7 @@ def _check_progress(health: Health, reception: Reception) -> Iterator[Case]:
         # It comes live once for each publish, and as a copy for each SUBSCRIBE.
         bound = message.max_copies + sum(change.qos is not None for change in reception.changes)
         whom = f"{session.client} from {session.connections[arrival.connection].opened_at:.1f} s"
-        causes = replacing(health, message, before, whom, bound)
+        causes = _following(health, message, before, whom, bound)
         yield case.violated(
             f"the value {message.described} follows {before} for {session.receiver(arrival)}"
         ).unless(*causes)

@@ -12,14 +12,16 @@ from coordinator.publishing.decision import PublishDecision
 from coordinator.publishing.delayed_publisher import DelayedPublisher, SpooledMessage
 from coordinator.publishing.delayed_quota import DelayedQuota
 from coordinator.publishing.hooked_retention import HookedRetention
+from coordinator.publishing.late_values import LateValues
 from coordinator.retained.quota import RetainedQuota
 from sluicemq.contracts import delayed_record, publish_record, retained_record, session_event
+from sluicemq.contracts.hooked_record import INTENT
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.link.port import InboundMessage
 from sluicemq.contracts.link.publishing import DELAYED_QUOTA_EXCEEDED
 from sluicemq.contracts.ordering import DEFAULT_RULES, TopicPartitioner
 from sluicemq.contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS
-from sluicemq.contracts.retained_record import subscriptions_header
+from sluicemq.contracts.retained_record import Acceptance
 from sluicemq.contracts.retained_view import RetainedView
 from sluicemq.kafka_io.clients import new_transactional_producer
 from sluicemq.kafka_io.offsets import Offsets
@@ -32,7 +34,6 @@ from tests.nodes import Cluster
 pytestmark = pytest.mark.integration
 
 PARTITIONER = TopicPartitioner(DEFAULT_RULES, 3)
-READ = subscriptions_header({0: 3, 1: 4})
 ROUTES = publish_record.routes_header([])
 
 
@@ -44,14 +45,17 @@ def publication(topic, value=b"", *, retain=False, exchange=0):
 def batch_publisher(cluster, delayed_max=0):
     routes = SimpleNamespace(
         of=lambda wanted: [ROUTES for _ in wanted],
-        subscriptions_read=READ,
         version=(),
     )
     context = SimpleNamespace(kafka=cluster.kafka, topics=cluster.topics, partitioner=PARTITIONER)
     retained = RetainedQuota(RetainedView(), 0, 0, Counters())
     delaying = DelayedPublisher(PARTITIONER, DelayedQuota(delayed_max))
     return BatchPublisher(
-        context, routes, PublishDecision(delaying, HookedRetention(context, retained)), retained
+        context,
+        routes,
+        PublishDecision(delaying, HookedRetention(context, retained)),
+        retained,
+        LateValues(retained, lambda: None),
     )
 
 
@@ -95,11 +99,12 @@ def test_a_retained_record_has_the_offset_of_its_publish(cluster: Cluster, produ
             message.value(),
         )
         for message in records(cluster, topics.retained)
+        if message.key() != INTENT
     }
     assert retained.keys() == {b"a", b"c"}
     for key, (record, _) in retained.items():
         assert (record.partition, record.offset) == published[key]
-        assert record.subscriptions_read == (3, 4)
+        assert record.accepted > Acceptance()
         assert record.record.routes == ()
     assert retained[b"a"][1] == b"1"
     assert retained[b"c"][1] is None  # compaction forgets it

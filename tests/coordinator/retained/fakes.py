@@ -8,6 +8,7 @@ from coordinator.retained import ordered_copies, service
 from coordinator.services import Services
 from sluicemq.configuration.sections.node import CoordinatorSection
 from sluicemq.contracts import retained_record
+from sluicemq.contracts.hooked_record import INTENT
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.ordering import DEFAULT_RULES, TopicPartitioner
 from sluicemq.contracts.publish_record import PublishRecord
@@ -76,6 +77,9 @@ class FakeRouter:
     def enter(self, waiter):
         self.waiters.append(waiter)
 
+    def read_position(self, done):
+        pass
+
     def catch_up(self):
         while self.waiters:
             self.waiters.pop(0).passed()
@@ -112,16 +116,19 @@ class FakeCoordinator:
         self._take(list(log))
         self.service._updates.start()
 
-    def retain(self, topic, offset, payload=None, read=(1 << 30,), **fields):
+    def retain(self, topic, offset, payload=None, **fields):
         """Append a record to the log. The payload defaults to the offset of its publish."""
         value = b"%d" % offset if payload is None else payload
-        self.append(RetainedRecord(PublishRecord(topic, value, "p", **{"qos": 1} | fields), 0, offset, read))
+        self.append(RetainedRecord(PublishRecord(topic, value, "p", **{"qos": 1} | fields), 0, offset))
 
     def append(self, record):
         key, value = record.topic.encode(), record.record.payload or None
         self._take(
             [Message("retained", 0, len(self.log), key, value, retained_record.encode_headers(record))]
         )
+
+    def commit_intent(self):
+        self._take([Message("retained", 0, len(self.log), INTENT, None, [])])
 
     def _take(self, records):
         self.log += records

@@ -2,7 +2,6 @@
 
 import pytest
 
-from coordinator.retained import ordered_copies
 from edge.gateway.matching.local import Subscription
 from tests.edge.gateway.subscriptions.retained.harness import Setting
 
@@ -36,19 +35,14 @@ async def queued(here):
 async def test_only_a_copy_that_could_overtake_waits(here, held, filter, at_once, later):
     for copy in held:
         here.local.add(here.client, copy, Subscription(1))
-    await here.begin(filter)
+    await here.begin(filter, floors=(2,))
     assert (await queued(here), here.acknowledged) == (at_once, [] if later else ["it"])
     here.coordinator.router.catch_up()
     assert (await queued(here), here.acknowledged) == (sorted(at_once + later), ["it"])
 
 
-async def test_without_a_router_the_suback_goes_first_and_current_values_follow(here, monkeypatch):
-    monkeypatch.setattr(ordered_copies, "_PATIENCE", 0)
-    monkeypatch.setattr(ordered_copies, "_MAX_OWED_FILTERS", 2)
-    for filter in ("t/1", "t/2", "t/2"):
-        here.local.add(here.client, filter, Subscription(1))
-        await here.begin(filter)
-    assert (await queued(here), len(here.acknowledged)) == ([], 2)
-    here.retain("t/1", 3)
+async def test_so_does_a_value_from_after_the_start_of_a_new_subscription(here):
+    await here.begin("t/2", floors=(1,))
+    assert (await queued(here), here.acknowledged) == ([], [])
     here.coordinator.router.catch_up()
-    assert (await queued(here), len(here.acknowledged)) == ([2, 2], 3)
+    assert (await queued(here), here.acknowledged) == ([2], ["it"])

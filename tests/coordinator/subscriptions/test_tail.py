@@ -96,9 +96,7 @@ async def test_an_item_waits_for_all_that_was_durable_before_it(setting: Setting
 
 async def test_system_messages_wait_for_the_event_loop_only_while_they_have_routes(setting: Setting) -> None:
     messages = [("$SYS/a", 1, 100)]
-    routes = RouteHeaders(
-        setting.service.view(lambda: False), setting.pending, setting.service.read_header, None
-    )
+    routes = RouteHeaders(setting.service.view(lambda: False), setting.pending, None)
     await setting.subscribe("c", "#", kind=DEVICE_KIND)
     await setting.service.load()
     setting.tail.start()

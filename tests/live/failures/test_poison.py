@@ -142,14 +142,14 @@ def routed(topic: str) -> list[Record]:
 
 def retained(topic: str) -> list[Record]:
     """Poison records for `tbmq.msg.retained`, each with one defect."""
-    name, end = topic.encode(), [("subscriptions-read", b"1,2"), ("id", b"0:0")]
+    name, end = topic.encode(), [("accepted-at", b"1"), ("id", b"0:0")]
     ids = [b"", b":", b"1", b"a:b", b"1:2:3", None]
     return [
         (name, b"poison", []),
         *((key, b"poison", end) for key in WRONG_KEYS),
         *((name, b"poison", [header, *end]) for header in WRONG_HEADERS),
         *((name, b"poison", [end[0], ("id", id)]) for id in ids),
-        (name, None, [("subscriptions-read", b"1,x"), end[1]]),
+        (name, None, [("accepted-at", b"1,x"), end[1]]),
         (name, None, end[::-1]),
     ]
 

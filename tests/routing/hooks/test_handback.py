@@ -8,7 +8,7 @@ from sluicemq.contracts import hooked_record
 from sluicemq.contracts.hooked_record import PASSED_PREFIX, PUBLISH, RETAIN, SETTLE, encode_review
 from sluicemq.contracts.probe_record import PROBE_KEY, encode_hooked_headers, is_answer
 from sluicemq.contracts.publish_record import MessageProperties, PublishRecord, RouteHit, encode_headers
-from sluicemq.contracts.retained_record import RetainedRecord, subscriptions_header
+from sluicemq.contracts.retained_record import Acceptance, RetainedRecord
 from sluicemq.contracts.routed_record import decode_route
 from sluicemq.formats.topics import Shape
 from tests.routing import rows
@@ -32,7 +32,7 @@ PROPERTIES = MessageProperties(user_properties=(("pin", "4711"), ("site", "north
 def to_retain(topic, payload=b"4711"):
     """As a coordinator writes it while there are transformations."""
     headers = encode_headers(PublishRecord(topic, payload, "c", retain=True, properties=PROPERTIES))
-    return {"key": topic.encode(), "value": payload, "headers": [*headers, subscriptions_header({0: 7})]}
+    return {"key": topic.encode(), "value": payload, "headers": [*headers, Acceptance(7).header]}
 
 
 def review(topic):
@@ -93,8 +93,9 @@ def test_only_a_new_topic_or_a_value_to_retain_goes_back(written):
 
     certificate = CASES["certificate"]["key"].decode()
     summaries = {name: list(map(summary, found)) for name, found in written.items() if name != "marker"}
-    for name in summaries.keys() - {"plain", "passed", "review", "moved review"}:
-        assert summaries[name].pop() == (SETTLE, CASES[name]["key"].decode(), b""), name
+    for name in summaries.keys() - {"plain", "passed"}:
+        topic = CASES[name]["key"].decode().removeprefix(hooked_record.REVIEW_PREFIX)
+        assert summaries[name].pop() == (SETTLE, topic, b""), name
     assert summaries == {
         "plain": [("n1", "door", HIDDEN)],
         "retained": [("n1", "door", HIDDEN), (RETAIN, "door", HIDDEN)],
@@ -115,7 +116,7 @@ def test_a_value_keeps_its_original_for_later_transformations(written, hooked):
     [moved] = handed_back(written["moved"])
     result = moved.result
     assert result.record.properties.user_properties == (("site", "north"),)
-    assert (result.stamp.digest, result.subscriptions_read) == (hooked.configuration.digest, (7,))
+    assert (result.stamp.digest, result.accepted) == (hooked.configuration.digest, Acceptance(7))
     published = replace(result.record, topic="old", payload=b"4711", properties=PROPERTIES)
     assert result.stamp.as_published(result.record) == published
 
@@ -132,6 +133,9 @@ def test_the_output_of_a_rule_is_not_retained(written):
 def test_a_review_names_the_stored_value(written):
     [moved] = handed_back(written["moved review"])
     assert (moved.reviewed_topic, moved.result.partition, moved.result.offset) == ("old", 1, 99)
+    last = written["moved review"][-1]
+    settlement = hooked_record.decode(last.value, last.headers).settlement
+    assert settlement == hooked_record.Notice("old", 1, 99, is_settled=True, is_review=True)
 
 
 def test_markers_prove_what_has_gone_back(written):

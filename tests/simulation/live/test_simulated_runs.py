@@ -19,6 +19,7 @@ MAIN_FEATURES = (
 )
 CONTRACT = "tests/simulation/kafka/test_contract.py"
 SCRIPTS = ("tests/simulation/live/scripted.py", "tests/simulation/live/scripted_delays.py")
+SCRIPTS_WITH_OWN_STACK = "tests/simulation/live/scripted_values.py"
 OUTSIDE_TENANTS = (
     "tests/live/failures",  # The seeds have tenants under faults.
     "tests/live/clusters/test_who_receives.py",  # It has its own logins.
@@ -31,6 +32,7 @@ OUTSIDE_TENANTS = (
     "tests/live/test_applications.py::test_applications_share_a_subscription",
     "tests/live/test_leaving_shares.py",
     "tests/live/test_persistent_sessions.py::test_the_session_expires",
+    "tests/live/test_retained.py::test_a_late_message_replaces_no_newer_value",
     "tests/live/test_retained.py::test_a_slow_client_gets_more_retained_messages_than_its_queue_limit",
 )
 _PASSED = "PASSED "
@@ -70,6 +72,7 @@ def test_the_model_keeps_the_contract_and_the_main_features_work(pytestconfig):
 @pytest.mark.simulation
 def test_the_scripts_pass(pytestconfig):
     assert passed_on_the_simulation(pytestconfig.rootpath, *SCRIPTS)
+    assert passed_on_the_simulation(pytestconfig.rootpath, SCRIPTS_WITH_OWN_STACK)
 
 
 @pytest.mark.simulation

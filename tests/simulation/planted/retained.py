@@ -6,18 +6,12 @@ from tests.simulation.planted.fault import Edit, PlantedFault
 FAULTS = {
     "no-retained-barrier": PlantedFault(
         invariant="I9",
-        description="`LogBarrier` does not wait for the retained log, so a SUBSCRIBE reads an outdated value. "
-        "`RecentSubscriptions` would bring the newer one afterwards, so that is removed too.",
+        description="`LogBarrier` does not wait for the retained log, so a SUBSCRIBE reads an outdated value.",
         edits=[
             Edit(
                 "sluicemq.kafka_io.barrier:LogBarrier._answered",
                 "in ends.items()}",
                 'in ends.items() if "retained" not in _}',
-            ),
-            Edit(
-                "coordinator.retained.recent_subscriptions:RecentSubscriptions.check",
-                "if highest < end:",
-                "if True:",
             ),
         ],
         violates={Guarantee.RETAINED},
@@ -38,33 +32,33 @@ FAULTS = {
         needs=[{"retained"}],
         seed=3,
     ),
-    "unnoticed-race": PlantedFault(
+    "no-intent": PlantedFault(
         invariant="I9",
-        description="`RecentSubscriptions` reports no publish that has raced with a SUBSCRIBE.",
+        description="A retained publish keeps the routes from before its transaction, so a SUBSCRIBE can miss it.",
         edits=[
             Edit(
-                "coordinator.retained.recent_subscriptions:RecentSubscriptions.check",
-                "if highest < end:",
-                "if True:",
+                "coordinator.publishing.batch_publisher:BatchPublisher.write",
+                "self._route_after_intent(transaction, self._late.sort_out(prepared))",
+                "self._late.sort_out(prepared)",
             )
         ],
         violates={Guarantee.RETAINED},
         needs=[{"racing_values"}, {"several_gateways"}, {"no_faults"}],
         seed=395,
     ),
-    "no-catch-up": PlantedFault(
+    "late-value-wins": PlantedFault(
         invariant="I9",
-        description="`CatchUp` does not read again after a publish has raced with a SUBSCRIBE.",
+        description="A spooled message replaces the newer value that its publisher has sent through another node.",
         edits=[
             Edit(
-                "edge.gateway.subscriptions.retained.catch_up:CatchUp._catch_up",
-                "self._read_again(watch)",
-                "pass",
+                "coordinator.publishing.late_values:LateValues.sort_out",
+                "not _is_older(value, newest)",
+                "value",
             )
         ],
         violates={Guarantee.RETAINED},
-        needs=[{"racing_values"}, {"several_gateways"}, {"no_faults"}],
-        seed=395,
+        needs=[{"retained"}, {"spool"}],
+        seed=0,
     ),
     "unordered-copies": PlantedFault(
         invariant="I9",
@@ -80,14 +74,14 @@ FAULTS = {
         needs=[{"value_bursts"}, {"kill_router", "replace_router"}],
         seed=133,
     ),
-    "no-last-sent": PlantedFault(
+    "unchecked-copies": PlantedFault(
         invariant="I9",
-        description="`LastSent` lets an older value follow a newer one in a persistent session's log.",
+        description="`CopyChecks` lets an older value follow a newer one in a persistent session's log.",
         edits=[
             Edit(
-                "edge.gateway.matching.last_sent:LastSent.record_if_current",
-                "if message.is_copy:",
-                "if True:\n            return True\n        if False:",
+                "edge.gateway.delivery.copy_checks:CopyChecks.is_overtaken",
+                "if not self._knows_topic(copy):",
+                "if copy:\n            return False\n        if False:",
             )
         ],
         violates={Guarantee.RETAINED},

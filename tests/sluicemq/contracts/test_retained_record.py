@@ -8,7 +8,7 @@ from sluicemq.contracts import persisted_record, retained_record
 from sluicemq.contracts.persisted_log import Repeats
 from sluicemq.contracts.persisted_record import Message
 from sluicemq.contracts.publish_record import MessageProperties, PublishRecord
-from sluicemq.contracts.retained_record import COPIES, CopyOf, RetainedRecord
+from sluicemq.contracts.retained_record import COPIES, Acceptance, RetainedRecord
 from sluicemq.contracts.shared_record import SOURCES
 from sluicemq.formats.errors import RecordError
 
@@ -18,7 +18,7 @@ RECORD = RetainedRecord(
     ),
     2,
     17,
-    (40, 3),
+    Acceptance(40, was_due=True),
 )
 PUBLISHED = [
     ("client-id", b"c"),
@@ -32,9 +32,15 @@ PUBLISHED = [
 
 def test_golden_headers() -> None:
     headers = retained_record.encode_headers(RECORD)
-    assert headers == [*PUBLISHED, ("subscriptions-read", b"40,3"), ("id", b"2:17")]
+    assert headers == [*PUBLISHED, ("accepted-at", b"40 due"), ("id", b"2:17")]
     assert retained_record.decode(b"a/b", b"21.5", headers) == RECORD
-    assert retained_record.subscriptions_header({1: 3, 0: 40}) == ("subscriptions-read", b"40,3")
+
+
+def test_a_record_without_its_time_is_older_than_any_message() -> None:
+    headers = [*PUBLISHED, ("subscriptions-read", b"40,3"), ("id", b"2:17")]
+    assert retained_record.decode(b"a/b", b"21.5", headers) == RetainedRecord(
+        RECORD.record, 2, 17, Acceptance(0)
+    )
 
 
 def test_a_tombstone_is_a_deletion() -> None:
@@ -48,9 +54,9 @@ def test_a_tombstone_is_a_deletion() -> None:
     [
         None,
         PUBLISHED,
-        [("subscriptions-read", b"1"), ("id", b"x")],
-        [("subscriptions-read", b"1,x"), ("id", b"1:2")],
-        [("id", b"1:2"), ("subscriptions-read", b"1")],
+        [("accepted-at", b"1"), ("id", b"x")],
+        [("accepted-at", b"1,x"), ("id", b"1:2")],
+        [("id", b"1:2"), ("accepted-at", b"1")],
     ],
 )
 def test_malformed_retained_records_are_rejected(headers: list[tuple[str, bytes | None]] | None) -> None:
@@ -64,18 +70,21 @@ def test_a_key_that_is_not_a_topic_is_rejected(key: bytes | None) -> None:
         retained_record.decode(key, b"", retained_record.encode_headers(RECORD))
 
 
-@given(st.lists(st.integers(0, 1 << 60), max_size=4), st.integers(0, 1000), st.integers(0, 1 << 60))
-def test_retained_records_round_trip(read: list[int], partition: int, offset: int) -> None:
-    record = RetainedRecord(RECORD.record, partition, offset, tuple(read))
+@given(
+    st.builds(Acceptance, st.integers(0, 1 << 53), st.booleans()),
+    st.integers(0, 1000),
+    st.integers(0, 1 << 60),
+)
+def test_retained_records_round_trip(accepted: Acceptance, partition: int, offset: int) -> None:
+    record = RetainedRecord(RECORD.record, partition, offset, accepted)
     assert retained_record.decode(b"a/b", b"21.5", retained_record.encode_headers(record)) == record
 
 
-@pytest.mark.parametrize("is_new", [True, False])
-def test_a_copy_is_a_persisted_message_and_never_a_duplicate(is_new: bool) -> None:
-    headers = retained_record.encode_copy_headers(RECORD, "a/+", is_new=is_new)
+def test_a_copy_is_a_persisted_message_and_never_a_duplicate() -> None:
+    headers = retained_record.encode_copy_headers(RECORD, "a/+", "c1")
     assert headers == [
         *PUBLISHED,
-        ("subscribed", b"new" if is_new else b"again"),
+        ("subscribed", b"c1"),
         ("topic", b"a/b"),
         ("id", b"2000002:17"),
         ("filter", b"a/+"),
@@ -84,7 +93,7 @@ def test_a_copy_is_a_persisted_message_and_never_a_duplicate(is_new: bool) -> No
     assert isinstance(copy, Message)
     place = copy.source_partition, copy.source_offset
     assert retained_record.is_copy(copy.source_partition)
-    assert retained_record.decode_copy(*place, copy.headers) == CopyOf(2, 17, is_new)
+    assert [retained_record.is_copy_for(copy.headers, id) for id in ("c1", "c2")] == [True, False]
     repeats = Repeats()
     before = repeats.to_json()
     assert not any(repeats.is_repeat(*place, "c", "a/+") for _ in range(2))

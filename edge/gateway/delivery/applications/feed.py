@@ -283,6 +283,8 @@ class ApplicationFeed:
     def _may_send(self, message: Message) -> bool:
         if not self._sender.can_send(message.offset, message) or self._in_flight_bytes >= IN_FLIGHT_BYTES:
             return False
+        if message.is_copy and not self._sender.copies.is_decided(self._unsent, self.pump):
+            return False
         if self.reading.is_keeping and not self._can_requeue:
             return False
         if message.offset >= self._replay_end:

@@ -13,6 +13,7 @@ from edge.gateway.delivery.large_writes import claim_for
 from edge.gateway.delivery.requeuing import Requeuing
 from edge.gateway.delivery.sender import Earlier, Sender
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
+from edge.mqtt.states import State
 from sluicemq.contracts.persisted_record import Message
 
 
@@ -63,6 +64,8 @@ class Feed:
         ahead = self._buffer.ahead
         queued = len(unsent)
         while unsent and not self._releases and sender.can_send(unsent[0].offset, unsent[0]):
+            if unsent[0].is_copy and not sender.copies.is_decided(unsent, self._pump_if_open):
+                break
             if not sender.can_write(claim_for(unsent[0])):
                 break
             message = unsent.popleft()
@@ -87,6 +90,10 @@ class Feed:
         # A flush also releases the packets that wait for the backlog, which may have turned out to be empty.
         if has_sent or len(self._releases) < releases or self._connection.has_initial_messages:
             self._connection.changed()
+
+    def _pump_if_open(self) -> None:
+        if self._connection.core.state is not State.CLOSED:
+            self.pump()
 
     def progress(self, end: int = 0) -> int | None:
         """The offset that it has reached; None once the backlog and all messages before `end` are sent."""

@@ -12,7 +12,6 @@ from edge.gateway.connections.drop_log import count_dropped
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.gateway.subscriptions.retained.order import Decision, Kind
 from edge.gateway.subscriptions.retained.reading import Paging, Reading
-from edge.gateway.subscriptions.retained.successors import Successors
 from edge.mqtt.errors import LocalProtocolError
 from edge.mqtt.events import DeliveryOutcome
 from edge.mqtt.message import OutgoingMessage
@@ -37,7 +36,6 @@ class Copies:
         local: LocalSubscriptions[Connection],
         counters: Counters,
         request_probe: Callable[[], None],
-        successors: Successors,
     ) -> None:
         self._connection = connection
         self._local = local
@@ -45,7 +43,6 @@ class Copies:
         self._order = paging.order
         self._is_remote = paging.link.is_remote
         self._request_probe = request_probe
-        self._successors = successors
         self._loop = asyncio.get_running_loop()
         self._readings: deque[Reading] = deque()
         self._is_scheduled = self._awaits_downlink = False
@@ -110,10 +107,11 @@ class Copies:
         subscription = self._local.holders(lookup.filter).get(connection)
         if subscription is None or lookup.holder.connection is None or connection.core.withholds(copy.topic):
             return True
-        kind = reading.kind(lookup)
+        kind = Kind.NEW if lookup.is_new else Kind.AGAIN
         position = (copy.partition, copy.offset)
-        if connection.history is not None and not subscription.is_newer_than(*position):
-            # Its record in the downlink proves no delivery: that may have been left to the log.
+        if connection.is_persistent and not subscription.is_newer_than(*position):
+            # Older messages could follow it on the session's next connection. And its own record in the downlink
+            # proves no delivery: that may have been left to the log.
             kind = Kind.AGAIN
         others = {}
         if len(self._local.view(connection)) > 1:
@@ -141,9 +139,6 @@ class Copies:
             self._request_probe()
             return False
         if decision is Decision.SKIP:
-            is_answered = self._order.has_live_since(lookup.since, lookup.filter, copy.topic)
-            if reading.kind(lookup) is Kind.AGAIN and not is_answered:
-                self._successors.want(lookup, copy.topic)
             return True
         qos = min(copy.qos, subscription.qos)
         if connection.is_congested or (qos and not connection.core.has_room):

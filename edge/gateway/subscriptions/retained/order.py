@@ -31,8 +31,6 @@ class Kind(Enum):
     """The subscription is new."""
     AGAIN = auto()
     """It replaces an existing one [MQTT-3.8.4-4]."""
-    MISSED = auto()
-    """The publish raced with a new subscription, and may or may not arrive live."""
 
 
 class Decision(Enum):
@@ -193,11 +191,6 @@ class LiveOrder[Subscriber]:
             return Decision.SEND
         return Decision.WAIT
 
-    def has_live_since(self, since: int, filter: str, topic: str) -> bool:
-        """Whether a live message with RETAIN has arrived after this time (`now`)."""
-        live = self._live.get((filter, topic))
-        return live is not None and live.tick > since
-
     def when_decided(self, partition: int, offset: int, ask: Callable[[], None]) -> None:
         """Call back once, later, when the message at this position has arrived or the downlink has passed it."""
         asking = self._asking.setdefault((partition, offset), [])
@@ -222,9 +215,9 @@ class LiveOrder[Subscriber]:
         floors[topic] = max(floors.get(topic, (partition, offset)), (partition, offset))
         self._when_passed(partition, offset, partial(self._lift, subscriber, topic, offset))
 
-    def forget(self, subscriber: Subscriber) -> Mapping[str, tuple[int, int]]:
-        """A connection has ended. Returns the positions of its copies that are still ahead, by topic."""
-        return self._floors.pop(subscriber, {})
+    def forget(self, subscriber: Subscriber) -> None:
+        """A connection has ended."""
+        self._floors.pop(subscriber, None)
 
     def _lift(self, subscriber: Subscriber, topic: str, offset: int) -> None:
         floors = self._floors.get(subscriber, {})

@@ -1,10 +1,9 @@
 """One read of retained messages: fetches its pages as the client consumes them, and survives a coordinator change."""
 
 import asyncio
-import time
 from collections import defaultdict, deque
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from itertools import count
 from weakref import WeakValueDictionary
 
@@ -13,7 +12,7 @@ from pyroaring import BitMap64
 
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.outgoing import outgoing_message
-from edge.gateway.subscriptions.retained.order import Kind, LiveOrder
+from edge.gateway.subscriptions.retained.order import LiveOrder
 from edge.mqtt.message import SHARED_BYTES, OutgoingMessage
 from sluicemq.contracts.link.port import Link
 from sluicemq.contracts.link.retained import (
@@ -39,8 +38,6 @@ class Holder:
 
     connection: Connection | None
     """None once it has ended, even if the client subscribes to the filter again."""
-    is_offline: bool = False
-    """Whether only the connection has ended, and a persistent session keeps the subscription."""
 
 
 @dataclass(slots=True, eq=False)
@@ -53,10 +50,8 @@ class FilterLookup:
     holder: Holder
     since: int
     """When live delivery began (`LiveOrder.now`)."""
-    created_at: tuple[int, int] | None
-    topic: str | None = None
-    """As in `RetainedFilter`."""
-    asked_at: float = field(default_factory=time.monotonic)
+    is_new: bool
+    """Whether the client did not have the subscription."""
 
     def finish(self) -> None:
         """No more copies follow, so the live messages can."""
@@ -120,12 +115,12 @@ class Reading:
         """
         self.id = query.read_id
         self.lookups = lookups
-        is_first = query.missed_since is None
-        self.new_filters = {lookup.filter for lookup in lookups if is_first and lookup.created_at is not None}
+        self.new_filters = {lookup.filter for lookup in lookups if lookup.is_new}
         """They began together, so none of them needs a message from before the read."""
         self.snapshot: Snapshot | None = None
         """Set by the first page."""
         self.queued_end = 0
+        self.is_refused = False
         """As in `RetainedPage`."""
         self._paging = paging
         self._query = query
@@ -149,12 +144,6 @@ class Reading:
         """The number of consumed copies; None once all are."""
         return None if self.is_done else self._consumed
 
-    def kind(self, lookup: FilterLookup) -> Kind:
-        """Why a filter's copies are sent."""
-        if self._query.missed_since is not None:
-            return Kind.MISSED
-        return Kind.AGAIN if lookup.created_at is None else Kind.NEW
-
     def peek(self) -> tuple[RetainedCopy, OutgoingMessage] | None:
         """The next copy and its message, if it has arrived."""
         return self._copies[0][0] if self._copies else None
@@ -177,7 +166,7 @@ class Reading:
         """Release the read, finished or not. Call it once."""
         self._paging.open_reads -= 1
         self._copies.clear()
-        for lookup in self.lookups if self._query.missed_since is None else ():
+        for lookup in self.lookups:
             lookup.finish()
         if self._has_more:
             self._has_more = False
@@ -201,6 +190,7 @@ class Reading:
         )
         self._last_page_length = len(copies)
         self.queued_end = max(self.queued_end, page.queued_end)
+        self.is_refused |= page.is_refused
         self.snapshot = page.snapshot
         self._has_more = page.has_more
         self._is_asking = False

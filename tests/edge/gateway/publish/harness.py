@@ -174,7 +174,6 @@ class Setting:
             context,
             self._barrier,
             self.routes,
-            lambda: ("subscriptions-read", b"5,6"),
             RoutePruner("publishes", 3, self.kafka, self.routes).make_room,
             PublishDecision(
                 DelayedPublisher(context.partitioner, self.quota), HookedRetention(context, self.retained)

@@ -152,7 +152,7 @@ async def test_a_retained_publish_is_routed_only_together_with_its_retained_reco
     setting.publish(qos and 1, qos=qos, payload=b"x", retain=True)
     setting.release()
     [(prepared, committed)] = setting.fenced
-    assert prepared.subscriptions_read == ("subscriptions-read", b"5,6")
+    assert prepared.accepted.at_ms > 0
     assert setting.kafka.appended == setting.connection.confirmed == []
     assert setting.ingress.held_bytes > 0
     committed(Result(None, 3, 42))

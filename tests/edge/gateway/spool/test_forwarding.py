@@ -147,6 +147,19 @@ async def test_a_retained_publish_waits_for_the_cluster_only_while_that_keeps_up
     assert await cut_off == Result()
 
 
+async def test_it_waits_behind_an_old_backlog_that_is_being_forwarded(site, monkeypatch):
+    monkeypatch.setattr("edge.gateway.spool.backlog.SpoolBacklog.age", 600)
+    site.join()
+    await site.publish("earlier")
+    await site.sent()
+    site.commit()
+    value = site.publish("value", retain=True)
+    await site.sent()
+    assert not value.done()
+    site.commit()
+    assert value.done()
+
+
 async def test_delayed_messages_are_not_spooled_while_their_quota_is_used_up(site):
     site.join()
     await site.publish("$delayed/5/a")

@@ -3,6 +3,7 @@
 import asyncio
 import random
 from collections.abc import Callable, Collection
+from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
@@ -14,6 +15,7 @@ from edge.gateway.delivery.applications import feed as feeds
 from edge.gateway.delivery.applications import progress_reporter
 from edge.gateway.delivery.applications.feed import ApplicationFeed, Bounds, Start
 from edge.gateway.delivery.applications.progress_reporter import ProgressReporter
+from edge.gateway.delivery.copy_checks import CopyChecks
 from edge.gateway.delivery.read_ahead import DeliveryMemory
 from edge.gateway.delivery.sender import Sender
 from edge.gateway.matching.local import Subscription
@@ -52,12 +54,24 @@ class Setting:
         self.has_told = asyncio.Event()
         self.held: list[bool] = []
         self.rewound, self.jumps = [], []
+        self.checks = []
+        copies = CopyChecks(SimpleNamespace(ask=lambda *asked: self.checks.append(asked)), self.client.id)
         memory = memory or DeliveryMemory(1 << 30, self.counters)
         connection = cast(Connection, self.client)
         self.progress_reporter = ProgressReporter(self._notify)
         announcements = Announcements(connection, self.client, self.client.find)
+        sender = Sender(
+            connection,
+            "app",
+            self.counters,
+            self.client.find,
+            memory.writes,
+            memory.decoder,
+            copies,
+            announcements,
+        )
         self.feed = ApplicationFeed(
-            Sender(connection, "app", self.counters, self.client.find, memory.writes, memory.decoder, announcements),
+            sender,
             "connection",
             Start(progress or Progress(0), replay_end, sent), bounds or Bounds(100, 1 << 20), self.counters,
             self.deduplication.see, self.progress_reporter, self.held.append, self.rewound.append, memory.read_ahead,

@@ -3,10 +3,12 @@
 import asyncio
 import time
 from collections.abc import Callable
+from types import SimpleNamespace
 
 import pytest
 
 from edge.gateway.delivery.announcements import Announcements
+from edge.gateway.delivery.copy_checks import CopyChecks
 from edge.gateway.delivery.devices.buffer import Buffer
 from edge.gateway.delivery.devices.feed import Feed
 from edge.gateway.delivery.read_ahead import DeliveryMemory
@@ -55,12 +57,19 @@ class Setting:
     def __init__(self, receive_maximum=10, client=None):
         self.client = client or FakeConnection(receive_maximum=receive_maximum)
         self.log = FakeAcknowledgements()
-        self.counters = Counters()
+        self.counters, self.checks = Counters(), []
         memory = DeliveryMemory(1 << 30, self.counters)
         self.buffer = Buffer("c", 0, 100, 10_000, 10, memory.read_ahead, list)
         announcements = Announcements(self.client, self.client, self.client.find)
         self.sender = Sender(
-            self.client, "log", self.counters, self.client.find, memory.writes, memory.decoder, announcements
+            self.client,
+            "log",
+            self.counters,
+            self.client.find,
+            memory.writes,
+            memory.decoder,
+            CopyChecks(SimpleNamespace(ask=lambda *asked: self.checks.append(asked)), self.client.id),
+            announcements,
         )
         self.feed = Feed(self.sender, self.buffer, self.log, Buffer.credit, (), self.client.requeuing)
 

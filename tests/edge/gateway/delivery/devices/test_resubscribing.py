@@ -2,10 +2,10 @@
 
 import pytest
 
-from edge.gateway.delivery.sender import Earlier
 from edge.gateway.matching.history import SubscriptionHistory
 from edge.gateway.matching.local import Subscription
 from sluicemq.contracts import persisted_record, retained_record
+from sluicemq.contracts.link.retained import ReplacedCopies
 from sluicemq.contracts.publish_record import PublishRecord, encode_headers, routes_version_header
 from sluicemq.contracts.session_event import StoredChange, StoredHistory
 from tests.edge.gateway.delivery.applications import test_feed as application
@@ -18,9 +18,9 @@ def live(offset, qos=1, retain=False):
     return [*encode_headers(record), routes_version_header({0: 1}), *message_headers((0, offset))[-3:]]
 
 
-def copy(offset, is_new):
+def copy(offset, connection="connection"):
     retained = retained_record.RetainedRecord(PublishRecord("a", b"", "p", "gw", 1, retain=True), 0, offset)
-    return retained_record.encode_copy_headers(retained, "a", is_new=is_new)
+    return retained_record.encode_copy_headers(retained, "a", connection)
 
 
 class Session:
@@ -30,6 +30,8 @@ class Session:
         self.is_application = is_application
         self.setting = (application if is_application else device).Setting()
         self.offset = 0
+        self.stored = 5
+        """The offset of the retained value's publish."""
 
     def subscribe(self, qos, floors=()):
         self.setting.client.subscriptions["a"] = Subscription(qos, floors=floors)
@@ -45,6 +47,9 @@ class Session:
         else:
             self.setting.load([message])
         self.offset += 1
+        while self.setting.checks:
+            query, answered = self.setting.checks.pop()
+            answered(ReplacedCopies(() if query.copies == (("a", 0, self.stored),) else (0,)))
         return [(packet.qos, packet.retain) for packet in self.setting.client.packets()]
 
 
@@ -57,17 +62,18 @@ async def session(request):
 async def test_a_new_subscription_gets_the_retained_message_whatever_an_ended_one_got(session, last):
     assert session.receives(last) == [(1, False)]
     session.subscribe(1, floors=(6,))
-    assert session.receives(copy(5, is_new=True)) == [(1, True)]
+    assert session.receives(copy(5)) == [(1, True)]
 
 
 async def test_a_replaced_subscription_gets_the_retained_message_after_later_live_ones(session):
     assert session.receives(live(6)) == [(1, False)]
-    assert session.receives(copy(5, is_new=False)) == [(1, True)]
+    assert session.receives(copy(5)) == [(1, True)]
 
 
 async def test_a_superseded_retained_message_is_not_sent(session):
+    session.stored = 6
     assert session.receives(live(6, retain=True)) == [(1, False)]
-    assert session.receives(copy(5, is_new=False)) == []
+    assert session.receives(copy(5)) == []
 
 
 @pytest.mark.parametrize(("qos", "later"), [(0, []), (1, [(1, False)])])
@@ -84,16 +90,14 @@ async def test_a_new_subscription_does_not_inherit_the_queue_of_an_ended_one(ses
     assert session.receives(live(5)) == []
 
 
-async def test_a_superseded_retained_message_is_not_sent_after_the_loss_of_a_node():
-    setting = device.Setting()
-    for offset, headers in enumerate([live(6, retain=True), copy(5, is_new=True)]):
-        setting.sender.send(persisted_record.decode(offset, b"c", b"x", headers), Earlier.PROBABLY_SENT)
-    assert [packet.retain for packet in setting.client.packets()] == [False]
+@pytest.mark.parametrize(("connection", "sent"), [("earlier", []), ("connection", [(1, True)])])
+async def test_a_copy_is_checked_only_if_its_successor_can_have_been_sent(session, connection, sent):
+    session.stored = 6
+    assert session.receives(copy(5, connection)) == sent
 
 
-async def test_no_older_value_of_an_ended_subscription_follows_the_new_ones_copy(session):
-    session.subscribe(1, floors=(5,))
-    change = StoredChange((2,), (5,), (Subscription(1).stored("a"),))
-    session.setting.client.history = SubscriptionHistory(StoredHistory(changes=(change,)))
-    assert session.receives(copy(5, is_new=True)) == [(1, True)]
-    assert [session.receives(live(offset, retain=True)) for offset in (4, 5, 6)] == [[], [], [(1, False)]]
+async def test_a_forgotten_topic_is_checked(session, monkeypatch):
+    monkeypatch.setattr("edge.gateway.delivery.copy_checks._REMEMBERED", 0)
+    session.stored = 6
+    assert session.receives(live(6, retain=True)) == [(1, False)]
+    assert [session.receives(copy(offset)) for offset in (5, 6)] == [[], [(1, True)]]

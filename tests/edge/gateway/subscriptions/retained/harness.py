@@ -5,14 +5,10 @@ import asyncio
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
 from edge.mqtt import packets
-from sluicemq.contracts.link.port import Result
 from sluicemq.telemetry.counters import Counters
 from tests.coordinator.retained.fakes import FakeCoordinator, settle
 from tests.edge.gateway.delivery.devices.client import FakeConnection
 from tests.links import FakeLink
-
-SUBSCRIBED_AT = 7
-"""The offset of every subscription in its log."""
 
 
 class Client(FakeConnection):
@@ -26,6 +22,9 @@ class Client(FakeConnection):
 
     def postpone_answer(self, _answer, **_):
         return False
+
+    def disconnect_soon(self, reason):
+        self.disconnect(reason)
 
     def taken(self):
         """Acknowledge the copies that have arrived, and return their payloads."""
@@ -63,12 +62,9 @@ class Setting:
                 pending, position, wanted, is_new=not self.local.holds(self.client, filter)
             )
             self.local.add(self.client, filter, Subscription(qos, **options))
-        self.delivery.asked(pending)
         return pending
 
     def durable(self, pending, name="it", *reasons):
-        for lookup in pending.lookups:
-            self.delivery.placed(lookup, Result(None, 0, SUBSCRIBED_AT))
         self.delivery.durable(pending, reasons or [1] * 250, lambda: self.acknowledged.append(name))
 
     def unsubscribe(self, filter):

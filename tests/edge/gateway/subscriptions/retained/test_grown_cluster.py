@@ -1,14 +1,10 @@
 """Adding partitions has moved a topic. Its copies and live messages keep their order, whatever their offsets."""
 
 import pytest
-from msgspec.structs import replace
 
-from edge.gateway.matching.last_sent import LastSent
 from sluicemq.contracts.partitioner import partition_of
-from sluicemq.contracts.persisted_record import decode
 from sluicemq.contracts.publish_record import PublishRecord
 from sluicemq.contracts.retained_record import RetainedRecord
-from tests.edge.gateway.matching.test_last_sent import held, live
 from tests.edge.gateway.subscriptions.retained.harness import Setting
 
 TOPIC, PARTITIONS = "t/a", 5
@@ -23,7 +19,7 @@ either_order = pytest.mark.parametrize(
 
 
 def retain(here, position):
-    here.coordinator.append(RetainedRecord(PublishRecord(TOPIC, b"1", "p", qos=1), *position, (1 << 30,)))
+    here.coordinator.append(RetainedRecord(PublishRecord(TOPIC, b"1", "p", qos=1), *position))
 
 
 @either_order
@@ -36,19 +32,3 @@ async def test_only_a_newer_copy_follows_a_live_message(retained_at, live_at, ex
     for partition, offset in (BEFORE, AFTER):
         here.order.reached(partition, offset + 1)
     assert await here.subscribed("t/#") == expected
-
-
-@either_order
-@pytest.mark.parametrize("is_repeated", [False, True])
-async def test_so_it_is_in_a_persistent_sessions_log(retained_at, live_at, expected, is_repeated):
-    here = Setting(partitions=PARTITIONS)
-    await here.subscribed("t/#" if is_repeated else "t/+")
-    retain(here, retained_at)
-    here.client.is_persistent = True
-    await here.begin("t/#")
-    [(_, value, headers)] = here.coordinator.appender.appended
-    last_sent = LastSent()
-    message = replace(live(live_at[1], TOPIC), source_partition=live_at[0])
-    assert last_sent.record_if_current(message, held("t/#"), retain=True)
-    copy = decode(0, b"c", value, headers)
-    assert ([] if not last_sent.record_if_current(copy, held("t/#")) else [int(copy.value)]) == expected

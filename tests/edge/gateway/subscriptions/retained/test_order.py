@@ -143,19 +143,17 @@ def test_only_a_newer_retained_message_suppresses_a_resubscribe_copy() -> None:
     )  # 8 is retained, or soon will be
 
 
-def test_a_missed_message_is_sent_once_the_downlink_has_passed_it() -> None:
+def test_a_repeated_copy_is_sent_once_the_downlink_has_passed_it() -> None:
     here = order()
     since = here.now()
     passed: list[int] = []
-    assert here.decide(Kind.MISSED, "c", since, FILTER, TOPIC, 0, 5) is Decision.WAIT
+    assert here.decide(Kind.AGAIN, "c", since, FILTER, TOPIC, 0, 5) is Decision.WAIT
     here.when_decided(0, 5, lambda: passed.append(5))
     here.reached(0, 5)  # another filter's record of the same publish: this one's may follow
     assert passed == []
     here.reached(0, 6)
     assert passed == [5]
-    assert here.decide(Kind.MISSED, "c", since, FILTER, TOPIC, 0, 5) is Decision.SEND
-    here.admit(0, 5, FILTER, TOPIC, True, {"c": None})
-    assert here.decide(Kind.MISSED, "c", since, FILTER, TOPIC, 0, 5) is Decision.SKIP
+    assert here.decide(Kind.AGAIN, "c", since, FILTER, TOPIC, 0, 5) is Decision.SEND
 
 
 def test_messages_before_a_subscription_do_not_count_as_delivered() -> None:
