@@ -1,6 +1,6 @@
 """An administrator's changes to an offline session. Pure. For a connected client, its node applies them."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from coordinator.sessions.effects import Effect, Reply, Store, Subscribe, Unsubscribe
@@ -23,13 +23,22 @@ def reply(event: CommandGiven, outcome: str, reasons: tuple[int, ...] = ()) -> R
 
 
 def changed(
-    client_id: str, session: SessionRecord, held: dict[str, Subscription], event: CommandGiven
+    client_id: str,
+    session: SessionRecord,
+    held: dict[str, Subscription],
+    event: CommandGiven,
+    has_applications: Callable[[str], bool],
 ) -> Iterator[Effect]:
-    """Apply a command to `held`, an offline session's subscriptions by filter."""
+    """Apply a command to `held`, an offline session's subscriptions by filter.
+
+    `has_applications` says whether a share group is one of persistent APPLICATIONs, which no DEVICE may join.
+    """
     kind = APPLICATION_KIND if session.client_type == APPLICATION else DEVICE_KIND
     reasons: list[int] = []
     for wanted in event.subscriptions:
         reason = _rejection(wanted.filter, kind)
+        if wanted.filter not in held and has_applications(wanted.filter):
+            reason = IMPLEMENTATION_SPECIFIC
         reasons.append(wanted.qos if reason is None else reason)
         if reason is None:
             before = held.get(wanted.filter)

@@ -129,6 +129,7 @@ class Owner(GroupRole[OwnedPartition]):
             self._removal_delay_ms,
             self._quotas,
             has_presence=self._has_presence,
+            has_applications=self._returns.groups.has_applications,
         )
         ownership.removals.is_gated = True
         return OwnedPartition(takeover, self._topics, ownership)

@@ -146,9 +146,11 @@ class Ownership:
         quotas: Quotas | None = None,
         *,
         has_presence: bool = False,
+        has_applications: Callable[[str], bool] = lambda _group: False,
     ) -> None:
         """`quotas` is None without session limits."""
         self._quotas = quotas
+        self._has_applications = has_applications
         self._applications = 0
         self._sessions = SessionRecords()
         self._subscriptions = SessionSubscriptions()
@@ -438,7 +440,7 @@ class Ownership:
         elif event.action == CHANGE:
             held = self._subscriptions.to_change(client_id)
             earlier = list(held.values())
-            yield from changed(client_id, session, held, event)
+            yield from changed(client_id, session, held, event, self._has_applications)
             for before in earlier:
                 yield from self.returns.removed(client_id, before)
         elif event.action == CLEAR and session.state == OFFLINE:

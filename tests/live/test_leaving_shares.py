@@ -5,10 +5,10 @@ import itertools
 
 import pytest
 
-from edge.mqtt.packets import PubAck, Publish, Subscribe, Subscription, UnsubAck, Unsubscribe
+from edge.mqtt.packets import PubAck, Publish, SubAck, Subscribe, Subscription, UnsubAck, Unsubscribe
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.kafka_io.topics import create_topics
-from tests.live.device import V5, device
+from tests.live.device import V5, device, publish_all
 from tests.live.raw import raw_connection
 from tests.new_topics import await_leaders
 
@@ -23,6 +23,43 @@ def kind(request, stack, topic):
         create_topics(stack.kafka, [share_topic], replication=1)
         await_leaders(stack.kafka, [share_topic])
     return request.param
+
+
+@pytest.mark.also_real
+@pytest.mark.parametrize("kind", ["app"], indirect=True)
+@pytest.mark.parametrize("names", [("app", "device"), ("device", "app")], ids=" first, then ".join)
+@pytest.mark.usefixtures("kind")
+async def test_one_name_is_one_group(connect, gw1, gw2, topic, unique, names):
+    group = f"$share/workers/{topic}"
+    async with device(gw1, unique(names[0]), V5) as first, device(gw2, unique(names[1]), V5) as second:
+        await first.subscribe(group, 1)
+        second.raw.send(Subscribe(1, (Subscription(group, 1), Subscription(f"$share/others/{topic}", 0))))
+        assert await second.next() == SubAck(1, (0x83, 0))
+        await (await connect(gw2)).publish(topic, "job", 1)
+        assert await first.take(1) == ["job"]
+        assert (await second.next()).qos == 0
+        assert await second.raw.until_pong() == b""
+        await first.unsubscribe(group)
+        await second.subscribe(group, 1)
+
+
+@pytest.mark.also_real
+@pytest.mark.parametrize("qos", [2, 1])
+async def test_a_killed_gateways_clean_member_loses_only_what_it_was_sent_at_qos_2(
+    stack, connect, topic, unique, qos
+):
+    survivor, victim = (address for address in stack.mqtt if address.node in ("gw1", "gw2"))
+    group, jobs = f"$share/workers/{topic}", [str(number) for number in range(10)]
+    async with device(
+        victim, unique("clean"), V5, True, session_expiry_interval=0, receive_maximum=1
+    ) as lost:
+        await lost.subscribe(group, qos)
+        other = await connect(survivor)
+        await publish_all(other, topic, jobs, 2)
+        assert (await lost.next()).payload == b"0"
+        await other.subscribe(group)
+        await asyncio.to_thread(stack.wait_restarted, victim.node, stack.kill(victim.node), 120)
+    assert sorted(await other.payloads(len(jobs) - (qos - 1), 120)) == jobs[qos - 1 :]
 
 
 async def publish(raw, topic, numbers):

@@ -22,7 +22,7 @@ class ReturnScheduler:
         self, reader: QueueReader, groups: ShareGroups, clock: Callable[[], float] = time.monotonic
     ) -> None:
         self._reader = reader
-        self._groups = groups
+        self.groups = groups
         self._clock = clock
         self._reads: BackgroundReads[_Request, Portion] = BackgroundReads(
             "the messages that members return to their share groups",
@@ -42,9 +42,9 @@ class ReturnScheduler:
         if self._clock() >= self._recheck_at:
             self._recheck_at = self._clock() + _RECHECK
             for returns in partitions:
-                returns.check_alone(self._groups.has_taker, self._groups.version)
+                returns.check_alone(self.groups.has_taker, self.groups.version)
         for returns in partitions:
-            while read := returns.next_read(self._groups.has_taker):
+            while read := returns.next_read(self.groups.has_taker):
                 self._reads.add((returns, read), can_share=read.needs_listing)
         self._reads.start()
 

@@ -8,10 +8,11 @@ import pytest
 
 from admin.upgrade import context, standstill
 from admin.upgrade.sessions import convert_sessions
+from admin.upgrade.share_members import convert_share_members
 from coordinator.sessions.effects import PublishWill
 from coordinator.sessions.ownership import Ownership
 from coordinator.sessions.partition import OwnedPartition
-from sluicemq.contracts import retained_record
+from sluicemq.contracts import retained_record, session_record
 from sluicemq.contracts.consumer_groups import sessions_group
 from sluicemq.contracts.session_census import Census
 from sluicemq.contracts.wall_clock import epoch_ms
@@ -77,7 +78,8 @@ class OldCluster:
             )
 
     def upgrade(self):
-        convert_sessions(context.Cluster(self.kafka, self.topics, context.Stores("")), lambda _: None)
+        for step in convert_sessions, convert_share_members:
+            step(context.Cluster(self.kafka, self.topics, context.Stores("")), lambda _: None)
 
     def read(self, topic):
         ends = self.offsets.ends(topic).items()
@@ -234,3 +236,30 @@ def test_presence_messages_that_waited_are_published_once_and_in_order(old):
     published = [(record.key(), record.value().decode()) for record in old.read(old.topics.publishes)]
     assert published == [(b"$SYS/clients/c/state", changes[sequence]) for sequence in (9, 10)]
     assert not any({record.key(): record.value() for record in old.read(old.topics.sessions)}.values())
+
+
+def test_what_a_member_may_have_been_sent_at_qos_2_counts_as_announced(old):
+    members = {
+        "known": (2, "offline", ',"sent":[1,2]', (1, 3)),
+        "lost": (2, "offline", ',"is_sent_unknown":true', (0, 4)),
+        "killed": (2, "connected", "", (0, 4)),
+        "lowered": (1, "offline", ',"sent":[3],"has_lowered_qos":true', (3, 4)),
+        "at QoS 1": (1, "connected", "", ()),
+    }
+    for client, (qos, state, more, _) in members.items():
+        old.session(client, state, more)
+        old.store(f"{client}\0$share/g/t", f'{{"filter":"$share/g/t","qos":{qos}}}')
+    ended = '"connection":"c","client_type":"DEVICE","progress":{"floor":0},"has_ended":true'
+    old.store("ended\0\0return:ended", f'{{{ended},"sent":[2]}}')
+    for partition in [*old.offsets.ends(old.topics.persisted)] * 4:
+        old._producer.produce(old.topics.persisted, b"", b"c", partition)
+    assert old._producer.flush(60) == 0
+    old.upgrade()
+    converted = old.read(old.topics.sessions)
+    assert session_record.decode(converted[-1].key(), converted[-1].value()).sent_at_qos_2 == (2, 3)
+    ownership = old.take_over(0).ownership
+    assert [ownership.session(client).announced for client in members] == [
+        case[-1] for case in members.values()
+    ]
+    old.upgrade()
+    assert len(old.read(old.topics.sessions)) == len(converted)

@@ -198,3 +198,17 @@ def test_a_group_keeps_its_turn_only_while_it_has_members(remaining, second):
     dispatch.forget_empty({G}, lambda _: remaining)
     dispatch.take(1, b"", message(1, "0:1"))
     assert chosen(planned(dispatch, *members)) == [second]
+
+
+def test_a_clean_members_queue_keeps_what_its_unreachable_node_cannot_take() -> None:
+    at_qos_0, queued = member("a", 0, persistent=False), Member("b", "n", 1, False, clean_queue="$member/1")
+    writes = planned(taken(4), at_qos_0, queued, nodes=[])
+    assert chosen(writes) == ["b"] * 4
+    assert all(isinstance(write, Deliver) and write.is_into_session for write in writes)
+
+
+def test_a_clean_member_gets_the_parked_messages_before_new_ones() -> None:
+    dispatch, clean = taken(1), Member("b", "n", 1, False, clean_queue="$member/1")
+    dispatch.parked.add(G)
+    assert [type(write) for write in planned(dispatch, clean)] == [Park]
+    assert receiver([member("away", online=False), clean]) is clean

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 from coordinator.sessions.effects import RemoveTopic
-from sluicemq.contracts import session_event, session_record
+from sluicemq.contracts import command_answer, session_event, session_record
 from sluicemq.contracts.persisted_record import EventKind, encode_event
 from sluicemq.contracts.session_event import (
     APPLICATION,
@@ -14,10 +14,14 @@ from sluicemq.contracts.session_event import (
     DEVICE,
     NEVER,
     CommandGiven,
+    ConnectionEnded,
     QueuedLate,
     Subscribed,
     Subscription,
 )
+from sluicemq.contracts.session_subscriptions import record_of
+from sluicemq.contracts.shared_record import member_queue
+from sluicemq.contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND
 from sluicemq.formats.errors import RecordError
 from sluicemq.kafka_io import KafkaException
 from sluicemq.kafka_io.topic_cache import MISSING
@@ -160,6 +164,31 @@ def test_late_deliveries_return_once_although_the_queue_has_been_cleared(store):
     for _ in range(2):
         world.event("stays", QueuedLate((0, 1, 5)))
         assert sorted(returned(world)) == [1, 3]
+
+
+def test_a_clean_member_that_its_lost_node_has_put_back_returns_its_jobs_once(store):
+    world, _ = busy_member(store, DEVICE, 0)
+    queue = member_queue("lost").encode()
+    for number in range(3):
+        world.write([(TOPICS.persisted, b"%d" % number, queue, message(2, f"1000001:{number}", GROUP), None)])
+        if number == 1:
+            value, headers = encode_event(EventKind.CLEARED)
+            world.write([(TOPICS.persisted, value, queue, headers, None)])
+    for _ in range(2):
+        world.event("clean", ConnectionEnded("n", "boot", "lost", 0, 0, queue_floor=1))
+        assert sorted(returned(world)) == [1, 2]
+
+
+@pytest.mark.parametrize(("kind", "reason"), [(APPLICATION_KIND, 0x83), (DEVICE_KIND, 1)])
+def test_an_administrator_cannot_put_an_offline_device_among_applications(store, kind, reason):
+    world, member = busy_member(store, DEVICE, 0)
+    member.close(NEVER)
+    wanted = Subscription("$share/other/t", 1)
+    world.groups.put(record_of("another", "n", wanted, kind))
+    world.event("stays", CommandGiven("id", CHANGE, subscriptions=(wanted,)))
+    returned(world)
+    [answer] = world.logs[TOPICS.command_answers]
+    assert command_answer.decode(answer.key(), answer.value()).reasons == (reason,)
 
 
 def test_an_ended_applications_own_messages_are_counted_once(store):
