@@ -41,6 +41,7 @@ class RemotePeers:
             self._adopt(epochs)
         for source, effects in committed.items():
             self._counters.intake_rejected_records += effects.rejected
+            self._counters.dropped_publishes += effects.dropped
             if isinstance(source, Uplink):
                 self._serve(source.node, effects)
             else:

@@ -74,6 +74,8 @@ class Effects:
     """False while the edge's own topics are unavailable; nothing is written to them then."""
     taken: int = 0
     rejected: int = 0
+    dropped: int = 0
+    """The QoS 0 messages of fenced connections."""
 
 
 class Source:
@@ -261,6 +263,9 @@ class Uplink(Source):
     ) -> Result:
         _, envelope, content = entry
         is_fenced = not has_lease or envelope.connection_id in self.state.fenced
+        if isinstance(content, InboundMessage) and is_fenced and envelope.connection_id and not content.qos:
+            effects.dropped += 1  # its client may have published newer ones elsewhere (I3)
+            return FENCED
         if isinstance(content, InboundMessage | ContractError):
             # A message that did not wait for its result may have been acknowledged, so it is never dropped.
             return FENCED if is_fenced and envelope.wants_result else self._publish(entry, prepared, effects)

@@ -4,8 +4,9 @@ import asyncio
 import logging
 import threading
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from functools import partial
 from typing import NamedTuple
 
@@ -13,6 +14,8 @@ from coordinator.publishing.node_transactions import NodeTransactions, Record, R
 from coordinator.publishing.records import Prepared
 from sluicemq.contracts.link.port import FENCED, Done
 from sluicemq.contracts.record_sizes import record_bytes
+from sluicemq.kafka_config.errors import KafkaNotReadyError
+from sluicemq.kafka_io import KafkaException
 from sluicemq.kafka_io.groups.stalls import Stalls
 from sluicemq.telemetry.background import watched
 from sluicemq.telemetry.health import Failure
@@ -44,9 +47,14 @@ class FencedWriter:
         self._task: asyncio.Task[None] | None = None
 
     @property
-    def superseded(self) -> frozenset[str]:
+    def superseded(self) -> Container[str]:
         """The connections whose writes are fenced."""
         return self._transactions.superseded
+
+    async def refresh(self, seconds: float) -> None:
+        """Bring `superseded` up to date, unless that takes too long. One unavailable topic must not stop publishes."""
+        with suppress(TimeoutError, KafkaException, KafkaNotReadyError):
+            await asyncio.wait_for(asyncio.to_thread(self._transactions.note_disconnects), seconds)
 
     def start(self) -> None:
         """Connect in the background."""

@@ -74,7 +74,7 @@ class NodeTransactions:
     def __init__(
         self, context: CoordinatorContext, publisher: BatchPublisher, is_stopping: Callable[[], bool]
     ) -> None:
-        self.superseded: frozenset[str] = frozenset()
+        self.superseded: set[str] = set()
         """The connections that owners had asked to disconnect by the last recovery. Never `commit` for them."""
         self._context = context
         self._publisher = publisher
@@ -134,6 +134,11 @@ class NodeTransactions:
         self._recovered_at = time.monotonic()
         return results
 
+    def note_disconnects(self) -> None:
+        """Extend `superseded`. Another thread may call it."""
+        found = self._read_disconnects(RangeReader(self._context.kafka, is_cancelled=self._is_stopping))
+        self.superseded.update(found)
+
     def close(self) -> None:
         """Disconnect."""
         self._producer = None
@@ -146,7 +151,7 @@ class NodeTransactions:
         allowed = _TIMEOUTS_MS[max(self._failures - 1, 0) :]
         return next((timeout_ms for timeout_ms in allowed if timeout_ms >= needed_ms), TIMEOUT_MS)
 
-    def _read_disconnects(self, reader: RangeReader) -> frozenset[str]:
+    def _read_disconnects(self, reader: RangeReader) -> set[str]:
         topic = self._context.topics.disconnects(self._context.node)
         offsets = Offsets(self._context.kafka, committed=False, is_cancelled=self._is_stopping)
         start = offsets.starts(topic, 1)[0]
@@ -155,7 +160,7 @@ class NodeTransactions:
         for record in reader.records(topic, 0, start, end):
             with suppress(RecordError):  # the edge reports it
                 found.add(session_event.decode_disconnect(record.value()).connection)
-        return frozenset(found)
+        return found
 
     def _outcome(self, reader: RangeReader) -> Results:
         if (attempt := self._in_doubt) is None:

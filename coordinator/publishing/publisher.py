@@ -8,6 +8,7 @@ of a persistent session (I5). They go to the `FencedWriter`, which has its own p
 """
 
 import asyncio
+import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -26,10 +27,12 @@ from sluicemq.contracts.record_sizes import record_bytes, room_for_routes
 from sluicemq.kafka_io import KafkaError, KafkaException, Message
 from sluicemq.kafka_io.barrier import LogBarrier
 from sluicemq.kafka_io.batching import EXCHANGE_PAUSES
+from sluicemq.telemetry.background import watched
 
 Release = Callable[[list[InboundMessage]], None]
 
 _AT_ONCE = 1_000  # messages per loop iteration; the wills of a whole node can pass the barrier together
+_STALL_SECONDS = 2.0  # at the barrier; no node is declared lost sooner
 _new_tuple = tuple.__new__  # a named tuple's own constructor takes twice as long
 
 
@@ -48,6 +51,7 @@ class Publisher:
         self._appender = context.publish_appender
         self._records = PublishRecords(context.topics, context.partitioner)
         self._routes = routes
+        self._round_trip = context.round_trip
         self._make_room = make_room
         self._decision = decision
         self._barrier = make_barrier(self._release)
@@ -70,13 +74,24 @@ class Publisher:
 
     def _release(self, messages: list[InboundMessage]) -> None:
         self._ready.extend(messages)
-        if not self._is_waiting:
+        if self._is_waiting:
+            return
+        if time.monotonic() - self._barrier.asked_at > self._round_trip.limit(_STALL_SECONDS):
+            self._is_waiting = True
+            watched(asyncio.create_task(self._append_after_stall()))
+        else:
             self._append_ready()
+
+    async def _append_after_stall(self) -> None:
+        """Clients may have moved and published newer messages (I3), and the edge may not have read that yet."""
+        await self._fenced.refresh(self._round_trip.limit(_STALL_SECONDS))
+        self._append_ready()
 
     def _resume(self, messages: list[InboundMessage]) -> None:
         """They have passed the barrier already, and precede their connections' other messages."""
         self._ready.extendleft(reversed(messages))
-        self._release([])
+        if not self._is_waiting:
+            self._append_ready()
 
     def _append_ready(self) -> None:
         ready = self._ready

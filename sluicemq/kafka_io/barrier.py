@@ -41,6 +41,8 @@ class LogBarrier[Item]:
         self._release = release
         self._next: list[Item] = []
         self._asking = False
+        self.asked_at = 0.0
+        """By `time.monotonic`, when the latest query began."""
         self._ends = EndOffsets(kafka)
 
     def enter(self, item: Item, sender: Hashable = None, pauses: int = 1) -> None:
@@ -57,6 +59,7 @@ class LogBarrier[Item]:
         if self._asking or not self._batcher.is_due:
             return
         self._asking = True
+        self.asked_at = time.monotonic()
         self._batcher.begin_now(self._pause)
         self._held = self._next
         self._next = []

@@ -65,7 +65,7 @@ class UplinkWriter:
             self._incarnation,
             next(self._sequence),
             0,
-            message.connection_id if waits else "",
+            message.connection_id if waits or not message.qos else "",  # what a fence may stop
             waits,
             message.exchange,
         )

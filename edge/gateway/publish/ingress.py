@@ -138,6 +138,8 @@ class Ingress:
 
     def _failed(self, message: PendingPublish, result: Result) -> None:
         if result == FENCED:  # no acknowledgement, so the client resends it
+            if not message.qos:
+                self._counters.dropped_publishes += 1
             return
         if result == DELAYED_QUOTA_EXCEEDED:
             self._counters.drop("delayed_refused", message.client_id)

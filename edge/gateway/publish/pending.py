@@ -53,11 +53,9 @@ class PendingPublish(InboundMessage):
             self.size += content_bytes(packet.properties)
 
     def is_withdrawn(self) -> bool:
-        """If the session may have moved, the client resends QoS 1 and 2 (I5)."""
-        if self.packet_id:
-            self._owner.watchdog.check()
-            return self.connection.is_fenced
-        return False
+        """If the session may have moved, the client resends QoS 1 and 2 (I5), and QoS 0 would be late (I3)."""
+        self._owner.watchdog.check()
+        return self.connection.is_fenced
 
     @override
     def settle(self, result: Result) -> None:

@@ -132,7 +132,10 @@ class Link(Protocol):
 
     @property
     def stalled_for(self) -> float:
-        """Seconds for which writes have made no progress. Any thread may read it."""
+        """Seconds for which Kafka has acknowledged no write. Any thread may read it.
+
+        Waiting behind a spool does not count: heartbeats and reports pass it, and `Spool.is_behind` covers the rest.
+        """
 
     def publish(self, message: InboundMessage, /) -> None:
         """Publish in the order of the calls. The caller bounds how many messages are unsettled."""

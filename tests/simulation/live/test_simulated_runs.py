@@ -18,7 +18,11 @@ MAIN_FEATURES = (
     "tests/live/test_wills.py::test_will_publication_depends_on_how_the_connection_ends",
 )
 CONTRACT = "tests/simulation/kafka/test_contract.py"
-SCRIPTS = ("tests/simulation/live/scripted.py", "tests/simulation/live/scripted_delays.py")
+SCRIPTS = (
+    "tests/simulation/live/scripted.py",
+    "tests/simulation/live/scripted_late_writes.py",
+    "tests/simulation/live/scripted_delays.py",
+)
 SCRIPTS_WITH_OWN_STACK = "tests/simulation/live/scripted_values.py"
 OUTSIDE_TENANTS = (
     "tests/live/failures",  # The seeds have tenants under faults.

@@ -26,6 +26,7 @@ from sluicemq.contracts.retained_view import RetainedView
 from sluicemq.formats.headers import Headers
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 from sluicemq.identity.rules import Permissions
+from sluicemq.kafka_config.timeouts import RoundTrip
 from sluicemq.telemetry.counters import Counters
 from tests.links import FakeLink
 
@@ -168,6 +169,7 @@ class Setting:
         context = SimpleNamespace(
             topics=SimpleNamespace(publishes="publishes", delayed="delayed"),
             publish_appender=self.kafka,
+            round_trip=RoundTrip(10),
             partitioner=TopicPartitioner(DEFAULT_RULES, 3),
         )
         return Publisher(
@@ -183,7 +185,7 @@ class Setting:
 
     def _barrier(self, release):
         self._release = release
-        return SimpleNamespace(enter=lambda message, *_: self.waiting.append(message))
+        return SimpleNamespace(asked_at=float("inf"), enter=lambda message, *_: self.waiting.append(message))
 
     def _send(self, _client_id, event, done):
         self.events.append(event)

@@ -41,7 +41,7 @@ async def test_acknowledgements_go_out_in_the_order_of_the_publishes(setting: Se
     assert setting.connection.confirmed == [(1, 0), (2, 0), (3, 0)]
 
 
-async def test_only_qos_0_of_an_abandoned_connection_is_appended(
+async def test_nothing_of_a_fenced_connection_is_appended(
     setting: Setting,
 ) -> None:
     setting.publish(1, payload=b"1")
@@ -49,8 +49,7 @@ async def test_only_qos_0_of_an_abandoned_connection_is_appended(
     setting.publish(2, qos=2, payload=b"2")
     setting.connection.is_fenced = True
     setting.release()
-    assert [value for value, _, _ in setting.kafka.appended] == [b"0"]
-    setting.kafka.acknowledge(0)
+    assert (setting.kafka.appended, setting.counters.dropped_publishes) == ([], 1)
     assert setting.ingress.held_bytes == setting.connection.held_bytes == 0
 
 
