@@ -13,7 +13,13 @@ from sluicemq.contracts.persisted_record import Message
 from sluicemq.contracts.publish_record import ROUTES_VERSION, routes_version, routes_version_header
 from sluicemq.contracts.session_event import StoredChange, StoredHistory, Subscription
 from sluicemq.contracts.shared_record import is_group
-from sluicemq.contracts.subscription_versions import MessageOrigin, is_queued_by, possible_versions
+from sluicemq.contracts.subscription_versions import (
+    MessageOrigin,
+    has_qos_0,
+    is_queued_by,
+    may_be_taken,
+    possible_versions,
+)
 from sluicemq.formats.topics import candidate_keys, shape_of
 
 
@@ -55,9 +61,7 @@ class Changes:
 
     def __init__(self, history: StoredHistory, current: Mapping[str, Subscription]) -> None:
         self._current = current
-        self._taken_by_downlink = {
-            (partition, offset) for by_log, partition, offset in history.taken if not by_log
-        }
+        self._taken = history.taken
         self._changes: dict[int, _CountedChange] = {}
         self._before: defaultdict[str, dict[int, Subscription | None]] = defaultdict(dict)
         """By filter, its version before the last n changes."""
@@ -72,18 +76,23 @@ class Changes:
 
     def count_later(self, message: Message) -> int | None:
         """How many changes a gateway undoes to send a queued message; None if it would not send it."""
-        if (message.source_partition, message.source_offset) in self._taken_by_downlink:
-            return None
         origin = MessageOrigin(
             message.source_partition, message.source_offset, routes_version(message.headers)
         )
         filters = list(candidate_keys(message.topic, self._shapes))
         current = {filter: self._current[filter] for filter in filters if filter in self._current}
         count = None
+        oldest_start: tuple[int, ...] = ()
+        may_bypass_log = False
         # The session's log sends a message by the oldest version that queued it.
         for last_undone, version in possible_versions(origin, current, self._changes_of(filters)):
+            oldest_start = last_undone.start if last_undone else ()
             if is_queued_by(version, origin):
                 count = last_undone.count if last_undone else 0
+            elif has_qos_0(version):
+                may_bypass_log = True
+        if may_bypass_log and may_be_taken(origin, oldest_start, self._taken, by_log=False):
+            return None
         return count
 
     def _changes_of(

@@ -9,6 +9,7 @@ from coordinator.forwarding.backlogs import Backlogs
 from coordinator.forwarding.forwarder import Forwarder
 from coordinator.forwarding.group import ForwarderRole, check_position
 from coordinator.forwarding.outlets import Outlets
+from coordinator.forwarding.queue_ends import RoutedQueues
 from coordinator.forwarding.queue_starts import QueueStarts
 from coordinator.forwarding.ranges import OffsetRangeReader
 from coordinator.forwarding.relay import Relay
@@ -51,6 +52,7 @@ class ForwardingService:
         self._application_topics = ApplicationTopics(
             services, context.kafka, topics, context.application_properties, context.counters
         )
+        self._routed_queues = RoutedQueues(context)
 
     @property
     def has_store(self) -> bool:
@@ -83,6 +85,7 @@ class ForwardingService:
         self._relay.stop()
         self._queue_starts.stop()
         self._application_topics.stop()
+        await self._routed_queues.stop()
         if self._forwarder and self._role:
             await asyncio.to_thread(self._role.worker.stop)
             await self._forwarder.stop()

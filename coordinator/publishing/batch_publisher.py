@@ -141,7 +141,8 @@ class BatchPublisher:
         transaction.flush()
         retained = {index: publish.message for index, publish in enumerate(prepared) if publish.accepted}
         found = self._routes.of(
-            [(message.topic, message.qos, _size_of(message)) for message in retained.values()]
+            [(message.topic, message.qos, _size_of(message)) for message in retained.values()],
+            are_retained=True,
         )
         routed = list(prepared)
         for (index, message), routes in zip(retained.items(), found, strict=True):

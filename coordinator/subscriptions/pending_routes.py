@@ -21,7 +21,7 @@ from collections.abc import Collection, Iterator, Sequence
 from sluicemq.contracts.kafka_topics import application_suffix
 from sluicemq.contracts.publish_record import RouteHit, join_route_rows, route_rows, routes_version_header
 from sluicemq.contracts.record_sizes import MIN_ROUTES_ROOM
-from sluicemq.contracts.route_table import APP, DEVICE, NODE, NODE0, takes
+from sluicemq.contracts.route_table import APP, DEVICE, NODE, NODE0, gets_record
 from sluicemq.formats.headers import Headers
 from sluicemq.formats.mount_points import TENANT_TOPIC_PREFIX
 from sluicemq.formats.system_topics import SYSTEM_PREFIX
@@ -35,6 +35,8 @@ _LISTED_BYTES = 16  # a short client id, and NUL as JSON spells it
 
 Target = tuple[str, str]
 """(kind, node id or client id), as in sluicemq.contracts.route_table."""
+_Matches = Iterator[tuple[str, str, Collection[str]]]
+"""(filter, kind, targets)."""
 _SYSTEM_ROOTS = (SYSTEM_PREFIX, TENANT_TOPIC_PREFIX)
 """Presence is published under both."""
 
@@ -54,7 +56,7 @@ class PendingRoutes:
         self._shapes: Counter[Shape] = Counter()
         # partition -> (offset, filter, target), ascending
         self._by_age: dict[int, deque[tuple[int, str, Target]]] = {}
-        self._headers: dict[tuple[str, bool], tuple[str, bytes] | None] = {}
+        self._headers: dict[tuple[str, bool, bool], tuple[str, bytes] | None] = {}
         self.bypassing = 0
         """How many subscriptions in the cluster bypass their session's log."""
         self._positions: dict[int, int] = {}
@@ -150,7 +152,9 @@ class PendingRoutes:
                 self._drop(filter, kind, node)
         self.snapshot()
 
-    def header(self, topic: str, qos: int, room: int = MIN_ROUTES_ROOM) -> tuple[str, bytes] | None:
+    def header(
+        self, topic: str, qos: int, room: int = MIN_ROUTES_ROOM, *, is_retained: bool = False
+    ) -> tuple[str, bytes] | None:
         """The `routes` header of a message; None if no route matches.
 
         Raises:
@@ -158,10 +162,10 @@ class PendingRoutes:
         """
         if not self._targets:
             return None
-        asked = topic, qos > 0
+        asked = topic, qos > 0, is_retained
         if asked in self._headers:
             return self._headers[asked]
-        parts = self._encode(topic, qos, room)
+        parts = self._encode(self._matching(topic, qos, is_retained), room)
         if parts is None:
             raise RoutesTooLargeError
         header = join_route_rows(parts) if parts else None
@@ -171,25 +175,25 @@ class PendingRoutes:
             self._headers[asked] = header
         return header
 
-    def match(self, topic: str, qos: int) -> list[RouteHit]:
-        """The routes that a message takes at its QoS."""
+    def match(self, topic: str, qos: int, *, is_retained: bool = False) -> list[RouteHit]:
+        """The routes that get a message."""
         return [
             RouteHit(filter, node, kind)
-            for filter, kind, nodes in self._matching(topic, qos)
+            for filter, kind, nodes in self._matching(topic, qos, is_retained)
             for node in nodes
         ]
 
-    def _matching(self, topic: str, qos: int) -> Iterator[tuple[str, str, Collection[str]]]:
+    def _matching(self, topic: str, qos: int, is_retained: bool) -> _Matches:
         for filter in candidate_keys(topic, self._shapes):
             kinds = self._targets.get(filter, {})
             for kind, targets in kinds.items():
                 nodes = sorted(targets.keys() - kinds.get(NODE, ())) if kind == NODE0 else targets
-                if nodes and takes(kind, qos):
+                if nodes and gets_record(kind, qos, is_retained=is_retained):
                     yield filter, kind, nodes
 
-    def _encode(self, topic: str, qos: int, room: int) -> list[bytes] | None:
+    def _encode(self, matches: _Matches, room: int) -> list[bytes] | None:
         parts = []
-        for filter, kind, nodes in self._matching(topic, qos):
+        for filter, kind, nodes in matches:
             is_listed = kind == DEVICE and len(nodes) >= self._lists.sharing.fewest_devices
             if len(nodes) * (_LISTED_BYTES if is_listed else len(filter) + _ROW_BYTES) > room:
                 return None  # without encoding, so that the work is bounded for any number of subscribers

@@ -31,7 +31,9 @@ class RouteHeaders:
         """`PendingRoutes.version` for QoS 1 and 2 at the last call of `of`."""
         self._loop = asyncio.get_running_loop()
 
-    def of(self, messages: Sequence[tuple[str, int, int]]) -> list[Header | None]:
+    def of(
+        self, messages: Sequence[tuple[str, int, int]], *, are_retained: bool = False
+    ) -> list[Header | None]:
         """The `routes` header of each (topic, QoS, record size), with all subscriptions acknowledged before the call.
 
         Raises:
@@ -41,7 +43,7 @@ class RouteHeaders:
         if not messages:
             return []
         self._view.catch_up()
-        return self._ask(messages)
+        return self._ask(messages, are_retained)
 
     def of_system(self, messages: Iterable[tuple[str, int, int]]) -> list[Header | None] | None:
         """As `of`, for messages under `$SYS/` without RETAIN.
@@ -51,31 +53,35 @@ class RouteHeaders:
         """
         self._view.catch_up()
         if (version := self._pending.system_version) is None:
-            return self._ask(list(messages))
+            return self._ask(list(messages), are_retained=False)
         self.version = version
         return None
 
-    def _ask(self, messages: Sequence[tuple[str, int, int]]) -> list[Header | None]:
+    def _ask(self, messages: Sequence[tuple[str, int, int]], are_retained: bool) -> list[Header | None]:
         answer: Future[_Answer] = Future()
-        self._loop.call_soon_threadsafe(self._answer, answer, messages)
+        self._loop.call_soon_threadsafe(self._answer, answer, messages, are_retained)
         try:
             headers, self.version = answer.result(_STEP)
         except TimeoutError:
             raise KafkaNotReadyError("the event loop does not answer") from None
         return headers
 
-    def _answer(self, answer: Future[_Answer], messages: Sequence[tuple[str, int, int]]) -> None:
+    def _answer(
+        self, answer: Future[_Answer], messages: Sequence[tuple[str, int, int]], are_retained: bool
+    ) -> None:
         try:
-            answer.set_result((list(self._headers(messages)), self._pending.version(1)))
+            answer.set_result((list(self._headers(messages, are_retained)), self._pending.version(1)))
         except RoutesTooLargeError:
-            self._make_room(partial(self._answer, answer, messages))
+            self._make_room(partial(self._answer, answer, messages, are_retained))
         except Exception as error:  # raised in the waiting thread
             answer.set_exception(error)
 
-    def _headers(self, messages: Sequence[tuple[str, int, int]]) -> Iterator[Header | None]:
+    def _headers(
+        self, messages: Sequence[tuple[str, int, int]], are_retained: bool
+    ) -> Iterator[Header | None]:
         left = _BATCH_BYTES
         for topic, qos, size in messages:
             room = min(room_for_routes(size), max(left, SMALL_HEADER_BYTES))
-            header = self._pending.header(topic, qos, room)
+            header = self._pending.header(topic, qos, room, is_retained=are_retained)
             left -= len(header[1]) if header else 0
             yield header

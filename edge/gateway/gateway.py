@@ -23,6 +23,7 @@ from edge.gateway.publish.pipeline import PublishPipeline
 from edge.gateway.sessions.service import Sessions
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
+from edge.gateway.subscriptions.queue_barrier import QueueBarrier
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
 from edge.gateway.tracing.tracing import Tracing
 from edge.mqtt.events import ConnectReceived
@@ -71,7 +72,10 @@ class Edge:
         reserve = DiskReserve(config.disk_folder, config.disk_reserve_mib) if config.disk_folder else None
         publishing = PublishPipeline(context, offsets.published, tracing, events, watchdog, reserve)
         retained = RetainedDelivery(link, local, counters, publishing.probes.request, offsets.published)
-        self.subscribing = NodeSubscriptions(context, local, offsets, registry, events, watchdog, retained)
+        barrier = QueueBarrier(link, offsets, publishing.probes.request)
+        self.subscribing = NodeSubscriptions(
+            context, local, offsets, registry, events, watchdog, retained, barrier
+        )
         self.delivery = DeliveryPipeline(
             context,
             local,
@@ -81,6 +85,7 @@ class Edge:
             events,
             self.subscribing,
             retained.order,
+            barrier,
             publishing.probe_answered,
         )
         self.sessions = Sessions(

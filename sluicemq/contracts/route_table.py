@@ -3,6 +3,9 @@
 A route is (filter, kind, target). A QoS 0 message goes to the nodes of all subscribers. A QoS 1 or 2 message goes to
 the nodes of non-persistent subscribers, and separately to each persistent client: through `tbmq.msg.persisted` for a
 DEVICE, through its own Kafka topic for an APPLICATION. A share group gets one record, and a member is chosen later.
+
+A message with RETAIN also goes to the nodes of persistent clients at QoS 1 and 2. They do not deliver that record, but
+learn from it in which order a topic's values were published.
 """
 
 from sluicemq.contracts.subscription_record import (
@@ -16,7 +19,7 @@ from sluicemq.formats.topics import is_exclusive
 NODE = "node"
 """To a gateway, at any QoS: it has a subscriber whose messages are not persisted."""
 NODE0 = "node0"
-"""To a gateway, at QoS 0 only: all its subscribers get QoS 1 and 2 through their persistent sessions."""
+"""To a gateway, at QoS 0 or with RETAIN: all its subscribers get QoS 1 and 2 through their persistent sessions."""
 DEVICE = "device"
 """To a persistent DEVICE, at QoS 1 and 2. The target is its client id."""
 APP = "app"
@@ -50,8 +53,13 @@ ROUTES_TABLE_DDL = (
 
 
 def takes(kind: str, qos: int) -> bool:
-    """Whether a route of this kind carries messages of this QoS; False for an unknown kind."""
+    """Whether a route of this kind delivers messages of this QoS; False for an unknown kind."""
     return kind in (NODE, SHARE, APPSHARE) or (kind == NODE0 and qos == 0) or (kind in PERSISTED and qos > 0)
+
+
+def gets_record(kind: str, qos: int, *, is_retained: bool) -> bool:
+    """Whether the router writes a message to a route of this kind."""
+    return takes(kind, qos) or (kind == NODE0 and is_retained)
 
 
 def routes_of(record: SubscriptionRecord) -> tuple[tuple[str, str], ...]:

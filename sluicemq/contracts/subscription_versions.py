@@ -104,6 +104,29 @@ def possible_versions[Subscription: SubscriptionOptions, Change: ChangeBounds](
         yield last_undone, version
 
 
+def may_be_taken(
+    message: MessageOrigin, start: tuple[int, ...], taken: Iterable[tuple[bool, int, int]], *, by_log: bool
+) -> bool:
+    """Whether one path may have delivered a message that either path could bring.
+
+    A session stores only bounds of such messages, so that its record does not grow with them. One within the bounds
+    that was not delivered may have had QoS 0, and is lost with its connection.
+
+    Args:
+        message: The message.
+        start: That of the oldest change that it may precede.
+        taken: `StoredHistory.taken`.
+        by_log: Whether that path is the session's log, or else the downlink.
+    """
+    bounds = (offset for path, partition, offset in taken if (path, partition) == (by_log, message.partition))
+    if by_log:
+        return any(message.offset <= highest for highest in bounds)
+    return any(
+        first == message.offset or (first < message.offset and not includes(start, message.partition, first))
+        for first in bounds
+    )
+
+
 def has_qos_0(version: Mapping[str, SubscriptionOptions]) -> bool:
     """Whether one of the subscriptions is at QoS 0."""
     return any(subscription.qos == 0 for subscription in version.values())

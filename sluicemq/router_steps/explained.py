@@ -12,6 +12,7 @@ from sluicemq.formats import headers as h
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 from sluicemq.formats.topics import Shape
 from sluicemq.router_steps.candidates import explode_candidates
+from sluicemq.router_steps.columns.headers import is_acknowledged
 from sluicemq.router_steps.publishes import read_publishes
 from sluicemq.router_steps.targets import join_routes, takes
 
@@ -37,7 +38,8 @@ def explain_targets(records: DataFrame, routes: DataFrame, shapes: Sequence[Shap
     )
     headers = F.col("headers")
     message = ["partition", "offset", "topic", "publisher", "published_qos"]
-    named = found.select(
+    delivering = found.where(takes(F.col("kind"), is_acknowledged(headers)))
+    named = delivering.select(
         "partition",
         "offset",
         "topic",

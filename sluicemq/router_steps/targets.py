@@ -11,7 +11,7 @@ from sluicemq.formats.topics import Shape
 from sluicemq.router_steps.candidates import explode_candidates, route_key
 from sluicemq.router_steps.columns.caching import built_once
 from sluicemq.router_steps.columns.fences import check_fence
-from sluicemq.router_steps.columns.headers import is_acknowledged, probing_node
+from sluicemq.router_steps.columns.headers import is_acknowledged, is_retained, probing_node
 from sluicemq.router_steps.columns.row_by_row import interpreted
 
 _TABLE_COLUMNS = ("table_partition", "table_version")
@@ -47,8 +47,8 @@ def join_routes(
 ) -> DataFrame:
     """Join with the routes: route_key, hit_kind, node, headers → node, kind, table_partition, table_version.
 
-    A candidate yields one row per route with its key that accepts the message's QoS. An in-band route passes through
-    under the same QoS rule. A probe is answered to the node that sent it. Drops `route_key` and `hit_kind`.
+    A candidate yields one row per route with its key that gets the message (`gets_record`). An in-band route passes
+    through under the same rule. A probe is answered to the node that sent it. Drops `route_key` and `hit_kind`.
 
     Args:
         candidates: The result of `explode_candidates`.
@@ -102,6 +102,7 @@ def _target_columns(names: tuple[str, ...], in_band: str | None) -> list[Column]
 @built_once
 def _is_taken(kafka_topics: frozenset[str]) -> Column:
     is_taken = takes(F.col("kind"), is_acknowledged(F.col("headers")))
+    is_taken = is_taken | ((F.col("kind") == NODE0) & is_retained(F.col("headers")))
     if kafka_topics:
         # Any producer to `tbmq.msg.all` can forge in-band routes, so allow only topics that a rule names.
         is_taken = is_taken | ((F.col("kind") == KAFKA) & F.col("node").isin(*sorted(kafka_topics)))
@@ -109,7 +110,7 @@ def _is_taken(kafka_topics: frozenset[str]) -> Column:
 
 
 def takes(kind: Column, acknowledged: Column) -> Column:
-    """Whether a route kind accepts a message, as in sluicemq.contracts.route_table.takes. The probe row accepts all.
+    """Whether a route kind delivers a message, as in sluicemq.contracts.route_table.takes. The probe row accepts all.
 
     Args:
         kind: The route's kind.

@@ -261,13 +261,13 @@ class TestChangingFilters:
         client.receive(1, qos=1)
         assert run.found() == [(DUPLICATES, 1)]
 
-    @pytest.mark.parametrize(("lost_node", "found"), [("gw1", []), ("gw2", [(DUPLICATES, 0)])])
-    def test_a_message_arrives_at_both_levels_only_after_the_loss_of_the_clients_node(self, lost_node, found):
+    @pytest.mark.parametrize("lost_node", ["gw1", "gw2"])
+    def test_no_loss_of_a_node_lets_a_message_arrive_at_both_levels(self, lost_node):
         run = Run()
         run.fail(GATEWAY, lost_node, 102)
         client = run.client(qos=0).change("t", 1, 100.5).leave(103).connect(110, "gw2")
         client.receive(0).receive(0, 1, 2, 3, 4, qos=1)
-        assert run.found() == found
+        assert run.found() == [(DUPLICATES, 0)]
 
 
 class TestShareGroups:

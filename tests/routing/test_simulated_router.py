@@ -14,7 +14,7 @@ from sluicemq.contracts.hooked_record import PASSED_PREFIX, encode_review, is_tr
 from sluicemq.contracts.kafka_topics import KafkaTopics, subscription_partition
 from sluicemq.contracts.probe_record import PROBE_KIND
 from sluicemq.contracts.publish_record import PublishRecord, RouteHit
-from sluicemq.contracts.retained_record import RetainedRecord, subscriptions_header
+from sluicemq.contracts.retained_record import Acceptance, RetainedRecord
 from sluicemq.contracts.route_table import APP, APPSHARE, DEVICE, NODE, NODE0, SHARE
 from sluicemq.contracts.sharing import Sharing
 from sluicemq.contracts.subscription_record import (
@@ -119,7 +119,8 @@ def random_message(random, table, other_table):
     candidates = [known for known in (*table.routes, *other_table.routes) if matches(known.filter, name)]
     count = min(random.choice([0, 0, 1, 1, 3, 8, 9, 20]), len(candidates))
     hits = [RouteHit(hit.filter, hit.target, hit.kind) for hit in random.sample(candidates, count)]
-    record = PublishRecord(name, random.randbytes(3), "publisher", "gw1", random.randrange(3), routes=hits)
+    qos, retain = random.randrange(3), random.random() < 0.3
+    record = PublishRecord(name, random.randbytes(3), "publisher", "gw1", qos, retain, routes=hits)
     return {"key": name.encode(), "value": record.payload, "headers": publish_record.encode_headers(record)}
 
 
@@ -197,7 +198,7 @@ def test_both_apply_hooks_alike(spark, tables, tmp_path):
         headers = publish_record.encode_headers(record)
         records = [(name.encode(), payload, headers), ((PASSED_PREFIX + name).encode(), payload, headers)]
         if is_transformable(name):  # coordinators leave no other value to the router
-            records.append((name.encode(), payload, [*headers, subscriptions_header({0: 1})]))
+            records.append((name.encode(), payload, [*headers, Acceptance(1).header]))
             records.append(encode_review(RetainedRecord(record, 0, 5)))
         contents += (dict(zip(("key", "value", "headers"), fields, strict=True)) for fields in records)
     records = [{"partition": 1, "offset": offset} | content for offset, content in enumerate(contents)]

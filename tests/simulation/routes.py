@@ -10,7 +10,17 @@ from typing import NamedTuple
 from sluicemq.contracts import json_text
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.probe_record import PROBE_KIND
-from sluicemq.contracts.route_table import APP, APPSHARE, DEVICE, KAFKA, NODE, NODE0, SHARE, routes_of, takes
+from sluicemq.contracts.route_table import (
+    APP,
+    APPSHARE,
+    DEVICE,
+    KAFKA,
+    NODE,
+    NODE0,
+    SHARE,
+    gets_record,
+    routes_of,
+)
 from sluicemq.contracts.routed_record import TOPIC, encode_id
 from sluicemq.formats import headers as h
 from sluicemq.formats.message_table import PROBE_KEY
@@ -112,7 +122,9 @@ class Plan:
         qos = int(h.first(headers, h.QOS) in (b"1", b"2"))
         known = hits if len(hits) <= _COMPARED_HITS else ()
         found = [route for route in self._matching(topic) if route not in known]
-        routed = [(route, []) for route in (*found, *hits) if takes(route.kind, qos)]
+        is_retained = h.first(headers, h.RETAIN) == b"1"
+        routes = (*found, *hits)
+        routed = [(route, []) for route in routes if gets_record(route.kind, qos, is_retained=is_retained)]
         routed += [(route, []) for route in hits if self.hooks and route[1:] == (KAFKA, self.topics.hooked)]
         if topic == PROBE_KEY and headers and headers[0][0] == h.NODE:
             routed += self._answers(headers[0][1].decode())

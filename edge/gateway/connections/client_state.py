@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from edge.gateway.connections.held_messages import HeldMessages
     from edge.gateway.matching.history import SubscriptionHistory
     from edge.gateway.matching.move import Move
+    from edge.gateway.matching.value_order import ValueOrder
     from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
     from sluicemq.identity.rules import Permissions
 
@@ -34,6 +35,12 @@ class SessionFeed(Protocol):
     def progress(self, end: int = 0) -> int | None:
         """The offset in the log that it has reached; None once its backlog and all before `end` are sent."""
 
+    def has_sent(self, end: int) -> bool:
+        """Whether its backlog and all messages before `end` are sent or dropped, even while they are being paced."""
+
+    def refresh(self) -> None:
+        """Have `has_sent` advance although the client gets no message."""
+
 
 class ClientState:
     """The part of `Connection` that is independent of the socket."""
@@ -47,6 +54,7 @@ class ClientState:
         "feed",
         "filters",
         "handle",
+        "has_lowered_qos_2",
         "has_published",
         "headers",
         "held_bytes",
@@ -70,6 +78,7 @@ class ClientState:
         "total_rate",
         "unconfirmed",
         "user_name",
+        "value_order",
         "wants_more",
         "will",
     )
@@ -128,10 +137,14 @@ class ClientState:
         self.history: SubscriptionHistory | None = None
         """The earlier subscriptions of its persistent session, while messages may predate a change."""
         """The retained values that its persistent session was sent last."""
+        self.has_lowered_qos_2 = False
+        """Whether that log has sent it a message at QoS 1 that was published at QoS 2."""
+        self.value_order: ValueOrder | None = None
+        """Set once its persistent session has had a message with RETAIN."""
         self.move: Move | None = None
         """Set if its persistent session has come from another node with subscriptions."""
         self.held_messages: HeldMessages | None = None
-        """Set while a new subscription gets its retained messages."""
+        """Set while a new subscription gets its retained messages, or a live message waits for others."""
         self.is_fenced = False
         """Whether its session may have moved. Its unwritten QoS 1 and 2 publishes are then withdrawn."""
         self.is_will_triggered = False

@@ -15,6 +15,7 @@ from edge.gateway.connections.client_state import ClientState
 from edge.gateway.connections.drop_log import count_dropped
 from edge.gateway.connections.full_window import FullWindow, first_window
 from edge.gateway.connections.handler import Handler
+from edge.gateway.connections.held_messages import HeldMessages
 from edge.gateway.connections.initial_messages import InitialMessages, Progress
 from edge.gateway.connections.outbox import Outbox
 from edge.gateway.connections.peer_chain import peer_chain
@@ -373,6 +374,8 @@ class Connection(ClientState, asyncio.Protocol):
         self._dirty = False
         core = self.core
         transport = self._transport
+        if self.held_messages is not None:
+            self._send_held(self.held_messages)
         if self._early_answer is not None and not core.is_answer_early:
             answer = self._early_answer
             self._early_answer = None
@@ -398,6 +401,20 @@ class Connection(ClientState, asyncio.Protocol):
             self._write_frames(transport, frames)
         if core.close_wanted and not self._lingers and not transport.is_closing():
             self._close(transport)  # once: asyncio's TLS transport fails on a second close
+
+    def _send_held(self, held: HeldMessages) -> None:
+        held.release()
+        if self.core.state is State.CLOSED:
+            self._count_dropped("dropped_disconnected", held.drop_qos_0())
+        elif held.is_full:
+            self._count_dropped("dropped_slow", held.shed())
+        if not held.is_needed:
+            self.held_messages = None
+        self._limit_unsent()
+
+    def _count_dropped(self, reason: str, count: int) -> None:
+        if count:
+            self._outbox.counters.drop(reason, self.client_id, count)
 
     def _await_answers(self) -> None:
         """Keep the socket open for as long as the publishes take. A fenced connection's get no answer."""
@@ -476,12 +493,14 @@ class Connection(ClientState, asyncio.Protocol):
             self._is_held_back = is_held_back
             self._read_as_allowed()
         if self._budget is not None:
-            self._budget.charge(self, unsent.droppable_bytes if unsent else 0)
+            held_bytes = self.held_messages.droppable_bytes if self.held_messages else 0
+            self._budget.charge(self, held_bytes + (unsent.droppable_bytes if unsent else 0))
 
     def drop_unsent(self) -> int:
         """Drop the unsent QoS 0 messages, to free the node's budget."""
-        self.is_slow = True
-        return self._unsent.drop_qos0() if self._unsent else 0
+        self.is_slow = self.is_congested
+        dropped = self.held_messages.drop_qos_0() if self.held_messages else 0
+        return dropped + (self._unsent.drop_qos0() if self._unsent else 0)
 
     def _write_rest(self, transport: asyncio.Transport) -> None:
         """Before closing. Without QoS 0, which the transport would hold outside the node's budget."""
@@ -575,13 +594,6 @@ class Connection(ClientState, asyncio.Protocol):
             return False
         self.changed()
         return True
-
-    def forget_old_history(self) -> None:
-        """Drop the earlier subscriptions, unless a message from their time may be queued or in transit."""
-        if self.feed is None or self.core.in_flight or self.feed.progress() is not None:
-            return
-        if self.history and not self.history.is_recent:
-            self.history = None
 
     def registered(self) -> None:
         """The cluster has granted the session of a client that was accepted provisionally."""
@@ -718,7 +730,6 @@ class Connection(ClientState, asyncio.Protocol):
             self._initial.close()
         if self.full_window is not None:
             self.full_window.close()
-        self.forget_old_history()
         self._initial = None
         self._early_answer = None
         self.feed = None

@@ -14,11 +14,14 @@ from operator import attrgetter
 
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.drop_log import DropLog, count_dropped
+from edge.gateway.connections.held_messages import Condition, HeldMessages, Send
 from edge.gateway.connections.outgoing import outgoing_message
 from edge.gateway.delivery.share_returner import SharedRecord
+from edge.gateway.delivery.value_waits import ValueWaits
 from edge.gateway.matching.history import DeliveryPath
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.gateway.matching.overlaps import Overlaps, at_highest_qos, together
+from edge.gateway.matching.value_order import value_order_of
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.retained.order import LiveOrder
 from edge.gateway.tracing.tracer import Tracer
@@ -91,6 +94,7 @@ class Fanout:
         requeue: Callable[[SharedRecord], None],
         order: LiveOrder[Connection],
         tracing: Tracing,
+        value_waits: ValueWaits,
         count_queued: Callable[[OutgoingMessage], None] = lambda _message: None,
     ) -> None:
         """Prepare to deliver.
@@ -104,9 +108,11 @@ class Fanout:
             requeue: Takes a message for a share group member that has left.
             order: Keeps retained and live messages from going backwards.
             tracing: The node's.
+            value_waits: Keeps a value at QoS 0 behind the queued ones.
             count_queued: Is told of each message that a clean session may keep until its acknowledgement.
         """
         self._order = order
+        self._value_waits = value_waits
         self._count_queued = count_queued
         self._connected = connected
         self._requeue = requeue
@@ -246,20 +252,23 @@ class Fanout:
         """Send one client its copy; `ids` are the identifiers of its other matching subscriptions."""
         if subscription.no_local and connection.client_id == record.client_id:
             return  # [MQTT-3.8.3-3]
+        is_due = None
         if connection.is_persistent and record.qos:
+            is_left_to_log = subscription.qos > 0
             if (history := connection.history) is not None and not is_group(route.filter):
                 is_own = connection.client_id == record.client_id
                 current = self._local.counting(connection, route.topic, route.filter)
                 earlier = history.applicable(
                     route, self._headers, current, is_own=is_own, path=DeliveryPath.DOWNLINK
                 )
-                if (
-                    merged := together(earlier.values(), route.partition, route.offset, is_own=is_own)
-                ) is None:
-                    return
-                subscription, ids = merged
-            if subscription.qos:
-                return  # the session's log delivers it
+                merged = together(earlier.values(), route.partition, route.offset, is_own=is_own)
+                subscription, ids = merged or (subscription, ids)
+                is_left_to_log = merged is None or subscription.qos > 0
+                is_due = history.awaited_write()
+            if is_left_to_log:
+                if record.retain and not is_group(route.filter):
+                    value_order_of(connection).leave(route.partition, route.offset)
+                return
         qos = min(record.qos, subscription.qos)
         move = connection.move
         if (
@@ -289,17 +298,21 @@ class Fanout:
         identifier = subscription.subscription_id
         if identifier is not None:
             ids = (identifier, *ids)
-        if (
-            (held := connection.held_messages) is not None
-            and not is_group(route.filter)
-            and held.hold(
-                route,
-                self._local.matching(route.topic),
-                outgoing.size,
-                partial(self._send_held, connection, outgoing, qos, retain, ids),
+        # Only a client that queues this topic's messages can get its values out of order.
+        may_overtake = record.retain and not qos and (subscription.qos > 0 or connection.history is not None)
+        if (may_overtake or is_due or connection.held_messages) and not is_group(route.filter):
+            if may_overtake:
+                is_due = _both(is_due, self._value_waits.condition(connection, route))
+            is_value = record.retain and not qos
+            send = partial(
+                self._send_held, connection, outgoing, qos, retain, ids, route if is_value else None
             )
-        ):
-            outcome = DeliveryOutcome.QUEUED
+            if self._hold(connection, route, outgoing.size, send, qos=qos, is_value=is_value, is_due=is_due):
+                outcome = DeliveryOutcome.QUEUED
+            elif is_value and self._is_outdated(connection, route):
+                return
+            else:
+                outcome = connection.core.deliver(outgoing, qos, retain, ids, self._now)
         else:
             outcome = connection.core.deliver(outgoing, qos, retain, ids, self._now)
         if self._tracer is not None:
@@ -310,9 +323,46 @@ class Fanout:
         else:
             self._dropped(connection, outcome, outgoing.tag if qos else None)
 
+    def _hold(
+        self,
+        connection: Connection,
+        route: Route,
+        size: int,
+        send: Send,
+        *,
+        qos: int,
+        is_value: bool,
+        is_due: Condition | None,
+    ) -> bool:
+        if connection.held_messages is None:
+            if is_due is None or is_due():
+                return False
+            connection.held_messages = HeldMessages(connection.core.limits)
+        filters = self._local.matching(route.topic)
+        return connection.held_messages.hold(
+            route, filters, size, send, qos=qos, is_value=is_value, is_due=is_due
+        )
+
+    def _is_outdated(self, connection: Connection, value: Route) -> bool:
+        """Whether the session's log may have sent a newer value than this one at QoS 0."""
+        if (order := connection.value_order) is None:
+            return False
+        if order.is_too_late(value.partition, value.offset):
+            self._counters.drop("dropped_slow", connection.client_id)
+            return True
+        return order.is_replaced(value.topic, value.partition, value.offset)
+
     def _send_held(
-        self, connection: Connection, outgoing: OutgoingMessage, qos: int, retain: bool, ids: tuple[int, ...]
+        self,
+        connection: Connection,
+        outgoing: OutgoingMessage,
+        qos: int,
+        retain: bool,
+        ids: tuple[int, ...],
+        value: Route | None,
     ) -> None:
+        if value is not None and self._is_outdated(connection, value):
+            return
         try:
             outcome = connection.core.deliver(outgoing, qos, retain, ids, self._loop.time())
         except LocalProtocolError as error:
@@ -340,3 +390,7 @@ class Fanout:
                 extra={"client": connection.client_id},
             )
             connection.disconnect_soon(ReasonCode.QUOTA_EXCEEDED)
+
+
+def _both(first: Condition | None, second: Condition | None) -> Condition | None:
+    return (lambda: first() and second()) if first and second else first or second

@@ -14,10 +14,12 @@ from edge.gateway.delivery.fanout import Fanout
 from edge.gateway.delivery.persistent_sessions import PersistentSessions
 from edge.gateway.delivery.read_ahead import DeliveryMemory
 from edge.gateway.delivery.share_returner import ShareReturner
+from edge.gateway.delivery.value_waits import ValueWaits
 from edge.gateway.limits.client_rates import open_rates
 from edge.gateway.matching.local import LocalSubscriptions
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
+from edge.gateway.subscriptions.queue_barrier import QueueBarrier
 from edge.gateway.subscriptions.retained.order import LiveOrder
 from edge.gateway.tracing.tracing import Tracing
 from sluicemq.contracts.probe_record import ProbeAnswer
@@ -36,6 +38,7 @@ class DeliveryPipeline:
         session_events: SessionEvents,
         subscribing: NodeSubscriptions,
         order: LiveOrder[Connection],
+        barrier: QueueBarrier,
         probe_answered: Callable[[ProbeAnswer], None],
     ) -> None:
         config = context.config
@@ -51,6 +54,7 @@ class DeliveryPipeline:
             returning.requeue_record,
             order,
             tracing,
+            ValueWaits(barrier),
             CleanQueues(config.max_total_unsent_bytes, registry, counters).count,
         )
         memory = DeliveryMemory(config.delivery_buffer_bytes, counters)

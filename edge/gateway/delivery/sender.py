@@ -20,6 +20,7 @@ from edge.gateway.delivery.taken_ids import TakenIds
 from edge.gateway.matching.history import DeliveryPath, SubscriptionHistory
 from edge.gateway.matching.local import FindSubscriptions, Subscription
 from edge.gateway.matching.overlaps import together
+from edge.gateway.matching.value_order import value_order_of
 from edge.mqtt.errors import LocalProtocolError
 from edge.mqtt.events import DeliveryOutcome
 from edge.mqtt.message import OutgoingMessage
@@ -249,6 +250,8 @@ class Sender:
                 extra={"client": self.client_id, "topic": message.topic, "message_id": source},
             )
             outcome = None
+        if (held := self.connection.held_messages) is not None:
+            held.release()  # a value may wait for this message, and must precede the next
         self._unwritten += message.memory_bytes - MESSAGE_BYTES
         # Only a write shows whether the socket is full.
         if self._is_writing or self._unwritten >= WRITE_BYTES:
@@ -280,7 +283,7 @@ class Sender:
         record, outgoing = self._decoder.decode(message, now) if is_broadcast else decode(message, now)
         is_own = record.client_id == self.client_id
         if (history := self.connection.history) is not None:
-            matching = _as_routed(history, message, matching, is_own)
+            matching = _as_routed(history, message, matching, is_own, was_sent)
         found = _merged(matching, message, is_own)
         if found is None and not was_sent:
             if matching and not is_own:  # it has subscribed again
@@ -321,9 +324,22 @@ class Sender:
             dup=dup and not is_expired_guess,
             now=now,
         )
+        if qos < record.qos:
+            self.connection.has_lowered_qos_2 = True
+        if record.retain and not (message.is_copy or message.is_shared):
+            self._note_value(message)
         if not is_broadcast:
             outgoing.drop_content()  # the next connection would read it from the log
         return outcome
+
+    def _note_value(self, message: Message) -> None:
+        held = self.connection.held_messages
+        value_order_of(self.connection).sent(
+            message.topic,
+            message.source_partition,
+            message.source_offset,
+            is_downlink_held=held is not None and held.has_messages,
+        )
 
 
 def _add_position(outgoing: OutgoingMessage, message: Message) -> None:
@@ -337,6 +353,7 @@ def _as_routed(
     message: Message,
     current: Mapping[str, Subscription],
     is_own: bool,
+    was_sent: bool,
 ) -> Mapping[str, Subscription]:
     """A replacement must neither drop nor alter the queued messages [MQTT-3.8.4-4]."""
     # The ids of retained copies and shared messages do not show whether they precede a change. A copy's record
@@ -350,7 +367,9 @@ def _as_routed(
     if message.is_shared:
         return current
     route = Route(message.source_partition, message.source_offset, message.topic, message.filter)
-    return history.applicable(route, message.headers, current, is_own=is_own, path=DeliveryPath.LOG)
+    return history.applicable(
+        route, message.headers, current, is_own=is_own, path=DeliveryPath.LOG, was_sent=was_sent
+    )
 
 
 def _merged(

@@ -3,10 +3,12 @@
 A QoS 1 or 2 message comes by the downlink if it is delivered at QoS 0, and otherwise by the session's log. The router
 chose before a change that the client has made since, so both paths ask `sluicemq.contracts.subscription_versions` which
 subscriptions it may have had. If those allow either path, the first to bring the message delivers it.
+
+A change stays until no message from its time is left. `Transitions` finds that out, and bounds the history's size.
 """
 
 from collections import defaultdict, deque
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from enum import Enum
 from itertools import count, takewhile
@@ -17,18 +19,28 @@ from pyroaring import BitMap64
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.gateway.matching.overlaps import together
 from sluicemq.contracts.publish_record import routes_version
-from sluicemq.contracts.routed_record import Route
+from sluicemq.contracts.routed_record import Route, includes
 from sluicemq.contracts.session_event import StoredChange, StoredHistory
 from sluicemq.contracts.session_subscriptions import estimated_bytes
 from sluicemq.contracts.shared_record import RecordHeaders
-from sluicemq.contracts.subscription_versions import MessageOrigin, has_qos_0, possible_versions
+from sluicemq.contracts.subscription_versions import (
+    MessageOrigin,
+    has_qos_0,
+    may_be_taken,
+    possible_versions,
+)
 from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.formats.topics import overlaps, shape_of
 
-_SPARE = 1_000  # versions that are kept beyond two for each held filter (I10)
-_STORED_BYTES, _STORED_POSITIONS = 64 << 10, 1_000  # they must fit in the session's record
-IN_TRANSIT_MS = 600_000  # far longer than a working router needs
+PUBLISH_MS = 120_000
+"""By then, a publish that got its routes before a change is in `tbmq.msg.all`, or the router's table has the change."""
+COMPARED = 20
+"""Among more filters, one is assumed to overlap a filter with wildcards. That only records a needless change."""
+_CHANGE_BYTES, _PARTITION_BYTES = 120, 50  # of a change's JSON, and of its offsets in one partition
 _ABSENT = Subscription(-1)
 _NUMBERS = count()
+
+Done = Callable[[], None]
 
 
 class DeliveryPath(Enum):
@@ -53,7 +65,16 @@ class Change:
     """Later messages were appended after its records. None until that is known."""
     routes_version: tuple[int, ...] = ()
     """The lowest `routes-version` that has it, and all earlier changes."""
+    at_ms: int = 0
+    """When it ended, or else began."""
     number: int = field(default_factory=_NUMBERS.__next__)
+
+
+def stored_bytes(filter: str, before: Subscription | None) -> int:
+    """About what a filter's earlier version takes in the session's record."""
+    if before is None or before is _ABSENT:
+        return len(filter) + len('"",')
+    return estimated_bytes(before.stored(filter))
 
 
 class SubscriptionHistory:
@@ -61,50 +82,44 @@ class SubscriptionHistory:
 
     def __init__(self, stored: StoredHistory) -> None:
         self.changes: deque[Change] = deque()
+        self.size = 0
+        """About its bytes in the session's record."""
+        self.write: Callable[[Done], None] = lambda done: done()
+        """Gives `stored` to the session's owner, and calls back when that is durable."""
+        self._writes_begun = 0
+        self._writes_done = 0
         self._before: LocalSubscriptions[Change] = LocalSubscriptions()
-        self._size = 0
-        self._changed_at_ms = stored.changed_at_ms
         self._taken: defaultdict[tuple[DeliveryPath, int], BitMap64] = defaultdict(BitMap64)
-        """By path and source partition, the offsets of the messages that the path brought first."""
+        """By path and source partition, the offsets of the messages that it brought first on this connection."""
+        self._bounds = set(stored.taken)
+        """As `StoredHistory.taken`. The log's highest offsets of this connection are added when it is stored."""
+        self._inherited = stored.taken
         for change in stored.changes:
-            self.changes.append(Change(change.start, change.end, change.routes_version))
+            at_ms = stored.changed_at_ms
+            self._append(Change(change.start, change.end, change.routes_version, at_ms))
             for filter in change.added:
                 self.add(filter, None)
             for subscription in change.before:
                 self.add(subscription.filter, Subscription.of(subscription))
-        for path, partition, offset in stored.taken:
-            self._taken[DeliveryPath(path), partition].add(offset)
 
-    @property
-    def is_recent(self) -> bool:
-        """Whether messages from before the last change may still be on their way to this node."""
-        return epoch_ms() - self._changed_at_ms < IN_TRANSIT_MS
-
-    def begin(self, start: tuple[int, ...], held: int) -> Change:
-        """Begin a change of a client that holds so many filters."""
-        while len(self.changes) > 1 and self._size + len(self.changes) > _SPARE + 2 * held:
-            self._merge_oldest()
-        self._changed_at_ms = epoch_ms()
-        self.changes.append(Change(start))
+    def begin(self, start: tuple[int, ...]) -> Change:
+        """Begin a change."""
+        self._append(Change(start, at_ms=epoch_ms()))
         return self.changes[-1]
 
-    def _merge_oldest(self) -> None:
-        """Replace the two oldest changes with their summary."""
-        summary = self._summary(self.changes[1])
-        for change in (self.changes.popleft(), self.changes[0]):
-            for filter in self._before.filters(change):
-                self._before.remove(change, filter)
-                self._size -= 1
-        for subscription in summary.before:
-            self._before.add(self.changes[0], subscription.filter, Subscription.of(subscription))
-            self._size += 1
+    def _append(self, change: Change) -> None:
+        self.changes.append(change)
+        self.size += _own_bytes(change)
 
     def end(self, change: Change, end: tuple[int, ...], version: tuple[int, ...]) -> None:
         """End a change, and those before it."""
         for open_change in takewhile(lambda latest: latest.end is None, reversed(self.changes)):
             if open_change.number <= change.number:
+                self.size -= _own_bytes(open_change)
                 open_change.end = end
                 open_change.routes_version = version
+                open_change.at_ms = epoch_ms()
+                self.size += _own_bytes(open_change)
 
     def add(self, filter: str, before: Subscription | None, *, is_removed: bool = False) -> None:
         """Add a filter to the latest change."""
@@ -112,10 +127,49 @@ class SubscriptionHistory:
         known = self._before.holders(filter).get(change)
         if known is None:
             self._before.add(change, filter, before or _ABSENT)
-            self._size += 1
+            self.size += stored_bytes(filter, before)
         elif known is _ABSENT and is_removed:
-            self._before.remove(change, filter)
-            self._size -= 1
+            self._remove(change, filter)
+
+    def _remove(self, change: Change, filter: str) -> None:
+        self.size -= stored_bytes(filter, self._before.holders(filter)[change])
+        self._before.remove(change, filter)
+
+    def prune(self, finished_at_ms: int) -> None:
+        """Drop the changes that have no messages left, given that all those published before this time are finished."""
+        changes = self.changes
+        while changes and changes[0].end is not None and changes[0].at_ms + PUBLISH_MS <= finished_at_ms:
+            change = changes.popleft()
+            self.size -= _own_bytes(change)
+            for filter in self._before.filters(change):
+                self._remove(change, filter)
+        start = changes[0].start if changes else ()
+        for (_, partition), taken in self._taken.items():
+            if 0 <= partition < len(start):
+                taken.remove_range(0, start[partition] + 1)
+        self._bounds = {bound for bound in self._bounds if not includes(start, *bound[1:])}
+
+    def store(self, done: Done = lambda: None) -> None:
+        """Make it outlast the loss of this node."""
+        self._writes_begun += 1
+
+        def written() -> None:
+            self._writes_done += 1
+            done()
+
+        self.write(written)
+
+    def awaited_write(self) -> Callable[[], bool] | None:
+        """None if every `store` is durable. Otherwise a function that tells whether the present ones are."""
+        begun = self._writes_begun
+        return None if self._writes_done == begun else lambda: self._writes_done >= begun
+
+    def may_overlap(self, filter: str) -> bool:
+        """Whether one of its changes may concern a topic of this filter."""
+        if shape_of(filter) is None:
+            return bool(self._before.holders(filter) or self._before.matching(filter))
+        changed = (other for change in self.changes for other in self._before.view(change))
+        return any(number == COMPARED or overlaps(filter, other) for number, other in enumerate(changed))
 
     def highest_qos(self, filter: str) -> int:
         """The highest QoS among the filter's earlier versions."""
@@ -129,8 +183,11 @@ class SubscriptionHistory:
         *,
         is_own: bool,
         path: DeliveryPath,
+        was_sent: bool = False,
     ) -> Mapping[str, Subscription]:
         """The subscriptions by which a path judges a QoS 1 or 2 message; empty if it is left to the other path.
+
+        The downlink delivers only after `awaited_write`, or another node would deliver the message again.
 
         Args:
             route: The message's topic and position.
@@ -138,6 +195,7 @@ class SubscriptionHistory:
             current: The client's subscriptions that match the message now.
             is_own: Whether the client published the message.
             path: The path that has brought the message.
+            was_sent: Whether that path has sent it on an earlier connection.
         """
         if route.offset in self._taken.get((path.other, route.partition), ()):
             return {}
@@ -146,8 +204,10 @@ class SubscriptionHistory:
             return current
 
         oldest_version: dict[DeliveryPath, Mapping[str, Subscription]] = {}
+        oldest_start: tuple[int, ...] = ()
         is_surely_in_log = True
-        for _, version in possible_versions(message, current, self._changes_of(route.topic)):
+        for undone, version in possible_versions(message, current, self._changes_of(route.topic)):
+            oldest_start = undone.start if undone else ()
             # Any subscription at QoS 1 or 2 puts the message into the log, even one that is newer than the message.
             if not any(subscription.qos > 0 for subscription in version.values()):
                 is_surely_in_log = False
@@ -157,22 +217,29 @@ class SubscriptionHistory:
                 oldest_version[delivering_path] = version
 
         if path in oldest_version and path.other in oldest_version:
-            if not is_surely_in_log:
-                # The first path to bring it delivers it.
-                self._taken[path, route.partition].add(route.offset)
-            elif path is DeliveryPath.DOWNLINK:
+            if is_surely_in_log:
+                return oldest_version[path] if path is DeliveryPath.LOG else {}
+            if not was_sent and may_be_taken(message, oldest_start, self._inherited, by_log=path.other.value):
                 return {}
+            self._take(message, path, oldest_start)
         return oldest_version.get(path, {})
+
+    def _take(self, message: MessageOrigin, path: DeliveryPath, start: tuple[int, ...]) -> None:
+        self._taken[path, message.partition].add(message.offset)
+        if path is DeliveryPath.DOWNLINK and not may_be_taken(message, start, self._bounds, by_log=False):
+            self._bounds.add((False, message.partition, message.offset))
+            self.store()
 
     def _may_predate_a_change(
         self, message: MessageOrigin, current: Mapping[str, Subscription], path: DeliveryPath
     ) -> bool:
-        if message.may_precede(self.changes[-1]):
+        latest = self.changes[-1]
+        if message.may_precede(latest):
             return True
         # A missing header shows that the message is older than a subscription at QoS 0. The log can still have such
         # a message at any time, but the downlink only soon after the change.
         lacks_header = message.routes_version is None and has_qos_0(current)
-        return lacks_header and (path is DeliveryPath.LOG or self.is_recent)
+        return lacks_header and (path is DeliveryPath.LOG or epoch_ms() < latest.at_ms + PUBLISH_MS)
 
     def _changes_of(self, topic: str) -> Iterator[tuple[Change, Mapping[str, Subscription | None]]]:
         """The changes of filters that match the topic, newest first, each with what those filters had before."""
@@ -184,33 +251,25 @@ class SubscriptionHistory:
             yield change, before[change]
 
     def stored(self) -> StoredHistory:
-        """The history for the session's next connection: the latest changes that fit, and a summary of the others."""
-        changes: deque[StoredChange] = deque()
-        room = _STORED_BYTES
-        for change in reversed(self.changes):
-            versions = [earlier.stored(filter) for filter, earlier in self._versions_before(change)]
-            room -= sum(map(estimated_bytes, versions)) + len(repr(change))
-            if room < 0:
-                changes.appendleft(self._summary(change))
-                break
-            before = tuple(version for version in versions if version.qos != _ABSENT.qos)
-            added = tuple(version.filter for version in versions if version.qos == _ABSENT.qos)
-            changes.appendleft(StoredChange(change.start, change.end, before, added, change.routes_version))
-        per_partition = _STORED_POSITIONS // (len(self._taken) or 1) + 1
-        taken = tuple(
-            (path.value, partition, offset)
-            for (path, partition), offsets in self._taken.items()
-            for offset in offsets[-per_partition:]
+        """The history for the session's next connection."""
+        highest = {partition: offset for by_log, partition, offset in sorted(self._bounds) if by_log}
+        for (path, partition), offsets in self._taken.items():
+            if path is DeliveryPath.LOG and offsets:
+                highest[partition] = max(highest.get(partition, -1), offsets.max())
+        taken = [(by_log, partition, offset) for by_log, partition, offset in self._bounds if not by_log]
+        taken += [(True, partition, offset) for partition, offset in highest.items()]
+        changes = tuple(map(self._stored, self.changes))
+        return StoredHistory(self.changes[-1].at_ms, changes, tuple(sorted(taken)))
+
+    def _stored(self, change: Change) -> StoredChange:
+        versions = {filter: self._before.holders(filter)[change] for filter in self._before.view(change)}
+        before = tuple(
+            earlier.stored(filter) for filter, earlier in versions.items() if earlier is not _ABSENT
         )
-        return StoredHistory(self._changed_at_ms, tuple(changes), taken)
+        added = tuple(filter for filter, earlier in versions.items() if earlier is _ABSENT)
+        return StoredChange(change.start, change.end, before, added, change.routes_version)
 
-    def _summary(self, last: Change) -> StoredChange:
-        """Stands for a change and all before it: the log delivers what it has, at the highest QoS of that time."""
-        summarized = takewhile(lambda change: change.number <= last.number, self.changes)
-        levels = (earlier.qos for change in summarized for _, earlier in self._versions_before(change))
-        everything = Subscription(qos=max((1, *levels))).stored("#")
-        return StoredChange(last.start, last.end, before=(everything,))
 
-    def _versions_before(self, change: Change) -> Iterator[tuple[str, Subscription]]:
-        for filter in self._before.filters(change):
-            yield filter, self._before.holders(filter)[change]
+def _own_bytes(change: Change) -> int:
+    partitions = max(len(change.start), len(change.end or ()), len(change.routes_version))
+    return _CHANGE_BYTES + _PARTITION_BYTES * partitions

@@ -40,6 +40,10 @@ class DeduplicationOffsets:
         self.see(partition, offset)
         self._routed[partition] = max(offset, self._routed.get(partition, -1))
 
+    def has_routed(self, ends: tuple[int, ...]) -> bool:
+        """Whether probes have shown that the downlink has brought all messages before these offsets."""
+        return all(self._routed.get(partition, -1) >= end - 1 for partition, end in enumerate(ends))
+
     def seen(self, partition: int) -> int:
         """The highest known source offset, or -1."""
         return max(self._seen.get(partition, -1), self._published.get(partition, -1))

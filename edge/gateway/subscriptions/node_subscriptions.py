@@ -18,7 +18,8 @@ from edge.gateway.subscriptions.checker import SubscriptionChecker
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.exclusive import Exclusive
 from edge.gateway.subscriptions.floors import SubscriptionFloors
-from edge.gateway.subscriptions.packet_handler import Answer, PacketHandler
+from edge.gateway.subscriptions.packet_handler import UNSUBSCRIBE_REFUSED, Answer, PacketHandler
+from edge.gateway.subscriptions.queue_barrier import QueueBarrier
 from edge.gateway.subscriptions.quota import SubscriptionQuota
 from edge.gateway.subscriptions.registry import Registry, is_application_share
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
@@ -29,7 +30,8 @@ from edge.gateway.subscriptions.work_queue import Done, WorkQueues, slices
 from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter
 from edge.mqtt import packets
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
-from edge.mqtt.reason_codes import code_name
+from edge.mqtt.protocol import ProtocolVersion
+from edge.mqtt.reason_codes import ReasonCode, code_name
 from edge.mqtt.states import State
 from sluicemq.contracts.client_activity import SUBSCRIBE
 from sluicemq.contracts.link.port import Result
@@ -57,6 +59,7 @@ class NodeSubscriptions:
         events: SessionEvents,
         watchdog: StallWatchdog,
         retained: RetainedDelivery,
+        barrier: QueueBarrier,
     ) -> None:
         config = context.config
         link = context.link
@@ -73,7 +76,8 @@ class NodeSubscriptions:
         self.share_claims = ShareClaims(link, registry, writer)
         denied = DeniedFilters(config.denied_filters, config.denied_reason)
         self._floors = SubscriptionFloors(link, offsets)
-        self._transitions = Transitions(registry, writer, self._floors)
+        self._barrier = barrier
+        self._transitions = Transitions(registry, writer, self._floors, barrier, context.counters)
         self._packets = PacketHandler(
             self._queues,
             registry,
@@ -123,7 +127,11 @@ class NodeSubscriptions:
         """Remove subscriptions, and send UNSUBACK, or call `answer`, when their tombstones are durable."""
 
         def confirm(reasons: list[int]) -> None:
-            if not connection.is_fenced:
+            if connection.is_fenced:
+                return
+            if UNSUBSCRIBE_REFUSED in reasons and connection.core.version is not ProtocolVersion.V5:
+                connection.disconnect_soon(ReasonCode.QUOTA_EXCEEDED)  # its UNSUBACK could only mean success
+            else:
                 connection.core.confirm_unsubscribe(event.packet.packet_id, reasons)
                 connection.changed()
 
@@ -195,6 +203,7 @@ class NodeSubscriptions:
         self._registry.retained.left(connection)
         self._queues.abandon_acknowledgements(connection)
         self._queues.then(connection, partial(self.quota.forget, connection))
+        self._queues.then(connection, partial(self._transitions.leave, connection))
         left = partial(self._registry.shares.when_left, connection.client_id, done)
         self._for_held_filters(
             connection, release, partial(self._writer.when_written, connection.client_id, left)
@@ -203,6 +212,7 @@ class NodeSubscriptions:
     def stop(self) -> None:
         """Drop unfinished changes."""
         self._queues.stop()
+        self._barrier.stop()
         self._exclusive.stop()
         self._checker.stop()
 

@@ -47,6 +47,8 @@ from sluicemq.telemetry.refusals import PER_CLIENT
 
 Answer = Callable[[list[int]], None]
 """Receives a packet's reason codes."""
+UNSUBSCRIBE_REFUSED = ReasonCode.IMPLEMENTATION_SPECIFIC_ERROR
+"""An UNSUBACK has no code for an exceeded quota."""
 
 
 @dataclass(slots=True)
@@ -146,7 +148,7 @@ class PacketHandler:
     def revoke(self, connection: Connection, filters: Iterable[str], writes: PendingWrites) -> None:
         """End at most a batch of subscriptions at once, without notifying the client."""
         filters = list(filters)
-        with self._changing(connection, filters, writes.add()) as removals:
+        with self._changing(connection, filters, writes.add(), is_revoked=True) as removals:
             removed = [
                 ended_filter for filter in filters for ended_filter in self._remove(connection, filter)
             ]
@@ -170,6 +172,7 @@ class PacketHandler:
             self._repeat_all(connection, parts, done)
             return None
         self._apply_quota(connection, [part for part in parts if not part.request.by_administrator])
+        self._refuse_excess(connection, parts, ReasonCode.QUOTA_EXCEEDED)
         filters = _accepted(parts)
         withhold_client_topics(connection, filters)
         groups = [filter for filter in filters if is_group(filter)]
@@ -177,10 +180,10 @@ class PacketHandler:
         awaited = {known for part in parts if (known := part.request.floors_known) and not known.is_set()}
 
         async def look_up_first() -> None:
-            rejected = await self._exclusive.claim(connection, claims)
+            rejected = await self._share_claims.claim(connection, groups)
+            rejected |= await self._exclusive.claim(connection, claims)
             for known in awaited:
                 await known.wait()
-            rejected |= await self._share_claims.claim(connection, groups)
             for part in parts:
                 part.reject(rejected)
             self._add_all(connection, parts, done)
@@ -235,6 +238,23 @@ class PacketHandler:
         excess = self._registry.quota.excess(connection, _accepted(parts))
         for part in parts:
             part.reject(excess)
+
+    def _refuse_excess(self, connection: Connection, parts: list[_Part], reason: int) -> None:
+        """Refuse the changes that a persistent session has no room to keep."""
+        if not connection.is_persistent:
+            return
+        wanted: dict[str, Subscription | None] = {}
+        for part in parts:
+            for position, filter in part.accepted():
+                version = None
+                if asked := part.request.subscriptions:
+                    version = Subscription(asked[position].qos, asked[position].no_local)
+                wanted[parse_exclusive(filter) or filter] = version
+        if refused := set(self._transitions.excess(connection, wanted)):
+            names = (filter for filter in _accepted(parts) if (parse_exclusive(filter) or filter) in refused)
+            reasons = dict.fromkeys(names, reason)
+            for part in parts:
+                part.reject(reasons)
 
     def _add_all(self, connection: Connection, parts: list[_Part], done: Done) -> None:
         def reported(result: Result) -> None:
@@ -304,6 +324,7 @@ class PacketHandler:
         return subscription
 
     def _unsubscribe(self, connection: Connection, parts: list[_Part], done: Done) -> None:
+        self._refuse_excess(connection, parts, UNSUBSCRIBE_REFUSED)
         begun, written = self._begin(connection, parts, done)
         removed = []
         with self._changing(connection, _accepted(parts), written) as writes:
@@ -366,14 +387,14 @@ class PacketHandler:
 
     @contextmanager
     def _changing(
-        self, connection: Connection, filters: Iterable[str], done: Done
+        self, connection: Connection, filters: Iterable[str], done: Done, *, is_revoked: bool = False
     ) -> Iterator[PendingWrites]:
         """For a block that changes these filters. Calls back once the change applies to all later publishes."""
         plain = (parse_exclusive(filter) or filter for filter in filters)
         before = {filter: self._registry.get(connection, filter) for filter in plain}
         writes = PendingWrites(lambda: finish(done))
         yield writes
-        finish: Callable[[Done], None] = self._transitions.begin(connection, before)
+        finish: Callable[[Done], None] = self._transitions.begin(connection, before, is_revoked=is_revoked)
         writes.done()
 
     def _written(self, request: _Request, position: int, result: Result) -> None:

@@ -1,7 +1,7 @@
 """The record headers that the router reads and writes.
 
 The contracts fix their positions (`routes` is last, a probe's `node` first), so that finding them needs no
-search. Only `qos` can be anywhere; it is looked up by name, if a route needs it.
+search. Only `qos` and `retain` can be anywhere; they are looked up by name, if a route needs them.
 """
 
 from pyspark.sql import Column
@@ -33,6 +33,12 @@ def is_acknowledged(headers: Column) -> Column:
     position = F.array_position(headers["key"], h.QOS).cast("int")
     qos = F.get(headers["value"], position - 1).cast("string")
     return F.coalesce(qos.isin("1", "2") | qos.rlike("^0{1,19}[12]\\z"), F.lit(False))
+
+
+def is_retained(headers: Column) -> Column:
+    """Whether a message was published with RETAIN, as contracts.publish_record.decode reads it; never null."""
+    position = F.array_position(headers["key"], h.RETAIN).cast("int")
+    return F.get(headers["value"], position - 1).eqNullSafe(F.lit(b"1"))
 
 
 def routed_headers(topic: Column, partition: Column, offset: Column, filter: Column) -> Column:

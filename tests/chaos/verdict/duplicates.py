@@ -1,7 +1,7 @@
 """Checks that a session gets a message again only for a reason, and then in the original order."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from functools import partial
 
 from tests.chaos.history import Arrival, Message
@@ -33,11 +33,9 @@ def _check_topic(evidence: Evidence, subscriber: Subscriber, reception: Receptio
             continue
         message, copies = reception.messages[number], [Copy(session, arrival) for arrival in arrivals]
         of_receiver = partial(resent_to, evidence, subscriber)
-        of_cluster = partial(_made_by_failure, evidence, subscriber, message, copies)
-        if late := _behind_late_values(evidence, reception, message, receiver):
-            of_cluster = partial(lambda late, others, copy: late + others(copy), late, of_cluster)
+        late = _behind_late_values(evidence, reception, message, receiver)
         for copy, causes in explain_repeats(
-            message, copies, receiver, subscriber.deadlines, of_receiver, of_cluster
+            message, copies, receiver, subscriber.deadlines, of_receiver, lambda _, late=late: late
         ):
             repeated = f"{message.described} is repeated for {session.receiver(copy.arrival)}"
             if causes and copy.arrival in misplaced and not late:
@@ -81,24 +79,3 @@ def resent_to(evidence: Evidence, subscriber: Subscriber, earlier: Copy, copy: C
         return [Cause(Excuse.FORGOTTEN, event, earlier.arrival.at, 1)]
     clock, times = subscriber.deadlines.clock, (earlier.arrival.at, copy.arrival.at)
     return unacknowledged(evidence.history, evidence.health, clock, copy.member, earlier.connection, times)
-
-
-def _made_by_failure(
-    evidence: Evidence, subscriber: Subscriber, message: Message, copies: Sequence[Copy], copy: Copy
-) -> list[Cause]:
-    session, deadlines, arrival = subscriber.session, subscriber.deadlines, copy.arrival
-    if deadlines.is_late(message, arrival.at):
-        return []
-    earlier = [copy for copy in copies if copy.arrival.at < arrival.at]
-    if any(other.arrival.qos == arrival.qos for other in earlier):
-        return []
-    failures = []
-    for connection in session.connections[: arrival.connection]:
-        if message.sent_at < connection.ended_at:
-            failures += evidence.health.outages(connection.ended_at, connection.ended_at, connection.node)
-    return [
-        Cause.of_failure(
-            Excuse.BOTH_LEVELS, failure, session.client, deadlines.exposed(failure.began_at, failure.over_at)
-        )
-        for failure in failures
-    ]

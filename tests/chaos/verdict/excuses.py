@@ -26,7 +26,7 @@ class Excuse(StrEnum):
     ACKNOWLEDGEMENT_LOST = "PUBACK lost in a failure"
     DISPATCHED_AGAIN = "dispatched again after a failure"
     WRITTEN_AGAIN = "written again after a failure"
-    BOTH_LEVELS = "at both levels after a node's loss"
+    OVERTAKEN = "QoS 0 value overtaken by a newer one"
     SPOOLED = "left in a spool"
     DUE_TOGETHER = "due at about the same time"
     SECOND_COPY = "only its resent copy arrived"

@@ -73,6 +73,7 @@ def _check_absent(
         due_at = min(overtaken_at, _released_at(session, deadlines.due_at(message)))
         until = min(due_at, _released_at(session, deadlines.in_transit_until(message)))
         causes += _losing_qos_0(evidence, subscriber, message, until)
+        causes += _replacing_value(reception, message)
     if held_until < until:
         causes.insert(0, subscriber.release(held_until, deadlines.exposed(held_until, held_until)))
     if _may_have_expired(evidence, subscriber, message):
@@ -92,6 +93,19 @@ def _may_have_expired(evidence: Evidence, subscriber: Subscriber, message: Messa
     return is_held_up or not subscriber.deadlines.clock.runs(
         message.sent_at, message.sent_at + message.expiry
     )
+
+
+def _replacing_value(reception: Reception, value: Message) -> list[Cause]:
+    """MQTT lets a broker drop QoS 0. SluiceMQ leaves out such a value if a newer one above QoS 0 has overtaken it."""
+    if not value.retain:
+        return []
+    newer = (arrival for arrival in reception.live if arrival.number > value.number)
+    first = next((arrival for arrival in newer if reception.messages[arrival.number].retain), None)
+    if first is None or not first.qos:
+        return []
+    return [
+        Cause(Excuse.OVERTAKEN, f"the publish of {value}, for {reception.session.client}", value.sent_at, 1)
+    ]
 
 
 def _losing_qos_0(

@@ -1,4 +1,7 @@
-"""Checks that each session gets the first copies of a topic's messages in order. QoS 0 has its own order."""
+"""Checks that each session gets the first copies of a topic's messages in order. QoS 0 has its own order.
+
+Messages with RETAIN also keep their order across QoS.
+"""
 
 from bisect import bisect_right, insort
 from collections.abc import Iterator
@@ -17,6 +20,7 @@ def check_order(evidence: Evidence) -> Iterator[Case]:
     for subscriber in evidence.subscribers:
         for reception in () if subscriber.is_member else subscriber.receptions:
             yield from _check_topic(evidence, subscriber, reception)
+            yield from _check_values(evidence, subscriber, reception)
 
 
 def _check_topic(evidence: Evidence, subscriber: Subscriber, reception: Reception) -> Iterator[Case]:
@@ -74,6 +78,31 @@ def _connections_of(evidence: Evidence, message: Message) -> Iterator[Connection
         for connection in session.connections:
             if connection.accepted_at <= message.acknowledged_at and message.sent_at <= connection.ended_at:
                 yield connection
+
+
+def _check_values(evidence: Evidence, subscriber: Subscriber, reception: Reception) -> Iterator[Case]:
+    """No value follows a newer one at another QoS, if it was published while its connection had the subscription."""
+    case, session, messages = (
+        Case(Guarantee.ORDER, "values across QoS"),
+        subscriber.session,
+        reception.messages,
+    )
+    newest: dict[tuple[int, bool], Message] = {}
+    for arrival in reception.live:
+        message, has_qos = messages[arrival.number], arrival.qos > 0
+        if not message.retain:
+            continue
+        ahead = newest.get((arrival.connection, not has_qos))
+        newest[arrival.connection, has_qos] = message
+        is_connected = session.connections[arrival.connection].accepted_at < message.sent_at
+        if ahead is None or not is_connected or len(reception.levels(message.sent_at, arrival.at)) > 1:
+            continue
+        if ahead.number <= message.number or evidence.health.may_follow(message, ahead):
+            yield case
+        else:
+            yield case.violated(
+                f"the value {message.described} follows {ahead} for {session.receiver(arrival)}"
+            )
 
 
 def _was_assured(subscriber: Subscriber, reception: Reception, message: Message, arrival: Arrival) -> bool:

@@ -63,6 +63,8 @@ def test_both_routes_of_a_persistent_client_are_pruned_together() -> None:
         fresh.add(0, 3, "a/+", target, kind)
     assert fresh.match("a/b", 0) == [RouteHit("a/+", "gw1", NODE0)]
     assert fresh.match("a/b", 2) == [RouteHit("a/+", "c", DEVICE)]
+    both = [RouteHit("a/+", "gw1", NODE0), RouteHit("a/+", "c", DEVICE)]
+    assert fresh.header("a/b", 2) != fresh.header("a/b", 2, is_retained=True) == routes_header(both)
     fresh.prune(0, 3)
     assert len(fresh) == 2
     fresh.prune(0, 4)

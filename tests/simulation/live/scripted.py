@@ -5,14 +5,17 @@
 
 import asyncio
 import gc
+import signal
 from contextlib import asynccontextmanager
 
 import pytest
 
 from edge.gateway.matching import history
+from edge.gateway.subscriptions import transitions
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel, Subscribe, Subscription, Unsubscribe
 from edge.mqtt.properties import Properties
+from edge.mqtt.reason_codes import ReasonCode
 from tests.live.device import V5, Device
 from tests.live.peers import Peer
 from tests.live.raw import raw_connection
@@ -30,7 +33,7 @@ class SlowClient(Device):
         self._unacknowledged = []
 
     async def change(self, *changes):
-        """Send a packet for each filter and QoS at once, and wait for the answers. A QoS of None unsubscribes."""
+        """Send a packet for each filter and QoS at once, and return their reason codes. A QoS of None unsubscribes."""
         for number, (filter, qos) in enumerate(changes, 1):
             is_ending = qos is None
             self.raw.send(
@@ -38,9 +41,20 @@ class SlowClient(Device):
                 if is_ending
                 else Subscribe(number, (Subscription(filter, qos),))
             )
+        reasons = []
         for _ in changes:
             while isinstance(packet := await self.next(), Publish):
                 self._unacknowledged.append(packet)
+            reasons += packet.reason_codes
+        return reasons
+
+    async def read_qos_0(self):
+        """The number and QoS of each message that needs no acknowledgement, until nothing more comes."""
+        packets = []
+        while packet := await self._next_if_any():
+            packets.append(packet)
+        self._unacknowledged = [packet for packet in packets if packet.qos]
+        return [(int(packet.payload), 0) for packet in packets if not packet.qos]
 
     async def drain(self):
         """The number and QoS of each message, until nothing more comes."""
@@ -113,19 +127,69 @@ async def test_a_queue_keeps_its_qos_when_all_filters_change_to_0(
 
 
 @pytest.mark.parametrize("kind", PERSISTENT)
-async def test_a_queue_outlasts_more_changes_than_the_history_keeps(
+async def test_a_queue_is_sent_as_it_was_routed_after_hundreds_of_changes(connected, publish, client_id):
+    async with connected() as client:
+        await client.change((client_id, 1))
+        await publish([client_id] * 5, 2)
+        await client.change((client_id, 0))
+        await publish([client_id] * 5, 2, first=5)  # A router with its old table queues these too.
+        assert await client.read_qos_0() == [(number, 0) for number in range(5, 10)]
+        for number in range(230):
+            await client.change(("other", 1 + number % 2))
+    async with connected("gw2") as client:
+        assert await client.drain() == [(number, 1) for number in range(5)]
+
+
+@pytest.mark.parametrize("kind", PERSISTENT)
+async def test_changes_are_slowed_and_then_refused_until_the_queue_is_read(
     connected, publish, client_id, monkeypatch
 ):
-    monkeypatch.setattr(history, "_SPARE", 10)
+    monkeypatch.setattr(transitions, "_MAX_BYTES", 4_000)
+    for module in (history, transitions):
+        monkeypatch.setattr(module, "PUBLISH_MS", 2_000)
+    clock = asyncio.get_running_loop().time
     async with connected() as client:
-        await client.change((client_id, 2))
-        await publish([client_id] * 50, 2)
+        await client.change((client_id, 2), ("ending", 1), ("ending/#", 0))
+        await publish([client_id] * 5, 2)
         await client.change((client_id, 0))
-        for number in range(20):
-            await client.change(("other", number % 2))
-        assert await client.drain() == [(number, 2) for number in range(50)]
-        await publish([client_id], 2, first=50)
-        assert await client.drain() == [(50, 0)]
+        began_at = clock()
+        reasons = [(await client.change(("other", 1 + number % 2)))[0] for number in range(12)]
+        assert reasons[:2] == [1, 2]
+        assert ReasonCode.QUOTA_EXCEEDED in reasons[-2:]
+        assert clock() - began_at > 5
+        assert await client.change(("ending", None)) == [ReasonCode.IMPLEMENTATION_SPECIFIC_ERROR]
+        assert await client.change(("unrelated", 1), ("unrelated", None)) == [1, 0]
+
+        assert await client.drain() == [(number, 2) for number in range(5)]
+        await asyncio.sleep(2 * IN_TRANSIT)
+        began_at = clock()
+        assert await client.change(("ending", None), (client_id, 1)) == [0, 1]
+        assert clock() - began_at < 1
+
+
+@pytest.mark.parametrize("kind", PERSISTENT)
+@pytest.mark.parametrize("is_lost", [True, False])
+async def test_what_came_at_qos_0_during_a_change_does_not_come_again(
+    stack, connected, publish, client_id, is_lost
+):
+    neighbour = await Peer.connect(stack.mqtt[0])  # Its route brings every message to that node.
+    await neighbour.subscribe(client_id)
+    async with connected(stack.mqtt[0].node) as client:
+        await client.change((client_id, 2))
+        await publish([client_id] * 3, 2)
+        stack.supervisor.signal("router", signal.SIGSTOP)
+        await publish([client_id] * 3, 2, first=3)
+        await client.change((client_id, 0))
+        stack.supervisor.signal("router", signal.SIGCONT)
+        received = await client.read_qos_0()
+        assert received
+        if is_lost:
+            node = stack.mqtt[0].node
+            await asyncio.to_thread(stack.wait_restarted, node, stack.kill(node), 60)
+    neighbour.client.drop()
+    async with connected("gw2") as client:
+        received += await client.drain()
+    assert sorted(number for number, _ in received) == list(range(6))
 
 
 @pytest.mark.parametrize("kind", [*PERSISTENT, "clean"])

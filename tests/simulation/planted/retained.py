@@ -136,7 +136,7 @@ FAULTS = {
         edits=[
             Edit(
                 "edge.gateway.connections.held_messages:HeldMessages.hold",
-                "if not awaited and not self._queue:",
+                "if not awaited and not self._queue and (is_due is None or is_due()):",
                 "if True:",
             )
         ],

@@ -7,7 +7,7 @@ from pyspark.sql import DataFrame, SparkSession
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.probe_record import PROBE_KIND
 from sluicemq.contracts.publish_record import decode
-from sluicemq.contracts.route_table import APP, APPSHARE, DEVICE, NODE, NODE0, SHARE, takes
+from sluicemq.contracts.route_table import APP, APPSHARE, DEVICE, NODE, NODE0, SHARE, gets_record
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.topics import Shape
 from sluicemq.router_steps.candidates import explode_candidates
@@ -107,6 +107,7 @@ def test_routes_are_selected_by_qos(spark: SparkSession, is_hit: bool) -> None:
         [("client-id", b"c"), ("node", b"n"), ("protocol", b"5"), ("qos", b"1"), ("retain", b"0")],
         [("qos", b"0"), ("qos", b"1")], [("qos", b"1"), ("qos", b"0")], [("qos", b"02")], [("qos", b"0" * 19 + b"1")],
         [("QoS", b"1")], [("user-property:qos", b"1")],
+        [("qos", b"1"), ("retain", b"1")], [("retain", b"1")], [("retain", None), ("qos", b"2"), ("retain", b"1")],
     ]  # fmt: skip
     given = spark.createDataFrame(
         [
@@ -122,7 +123,7 @@ def test_routes_are_selected_by_qos(spark: SparkSession, is_hit: bool) -> None:
         (offset, kind)
         for offset, headers in enumerate(qos_headers)
         for kind in kinds
-        if takes(kind, decode(b"t", b"", headers).qos)
+        if gets_record(kind, (record := decode(b"t", b"", headers)).qos, is_retained=record.retain)
     }
 
 

@@ -232,8 +232,14 @@ class ApplicationFeed:
 
     def progress(self, end: int = 0) -> int | None:
         """The offset that it has reached; None once the backlog and all before `end` are sent, or are being paced."""
-        offset = self._next_offset
-        return offset if offset < max(end, self._replay_end) and self._timer is None else None
+        return None if self.has_sent(end) or self._timer is not None else self._next_offset
+
+    def has_sent(self, end: int) -> bool:
+        """Whether the backlog and all messages before `end` are sent or dropped."""
+        return self._next_offset >= max(end, self._replay_end)
+
+    def refresh(self) -> None:
+        """It reads its topic itself, so it is always as current as it can be."""
 
     def pump(self) -> None:
         """Send what the window has room for, in order."""

@@ -135,6 +135,11 @@ class Buffer:
                 self.ahead.size += size
                 self.ahead.shared.add(message)
 
+    def refresh(self) -> None:
+        """Learn how far the forwarder has read. It tells that only with a message, or with a new attachment."""
+        if self._is_current and not self.unsent:
+            self._evicted()
+
     def decline(self, offset: int) -> None:
         """A message that has left `unsent` returns to its share group."""
         self._declined = self._declined or BitMap64()

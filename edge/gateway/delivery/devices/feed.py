@@ -103,6 +103,14 @@ class Feed:
         offset = buffer.unsent[0].offset if buffer.unsent else buffer.complete
         return offset if offset < max(end, buffer.backlog.last_offset + 1) else None
 
+    def has_sent(self, end: int) -> bool:
+        """Whether its backlog and all messages before `end` are sent or dropped."""
+        return self.progress(end) is None
+
+    def refresh(self) -> None:
+        """Have `has_sent` advance although the client gets no message."""
+        self._buffer.refresh()
+
     def unacknowledged(self) -> list[int] | None:
         """The offsets that this or an earlier connection has sent; None if nothing new is known."""
         buffer = self._buffer

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.held_messages import HeldMessages
 from edge.gateway.matching.local import LocalSubscriptions
+from edge.gateway.matching.value_order import value_order_of
 from edge.gateway.subscriptions.retained.copies import Copies
 from edge.gateway.subscriptions.retained.order import LiveOrder
 from edge.gateway.subscriptions.retained.reading import FilterLookup, Holder, Paging, Reading, release_held
@@ -224,6 +225,7 @@ def _send_first(connection: Connection, reading: Reading) -> None:
     connection.send_first(reading.progress)
     if reading.queued_end and connection.feed is not None:
         connection.send_first(partial(connection.feed.progress, reading.queued_end))
+        value_order_of(connection).copies_end = reading.queued_end
 
 
 def _pop_first(queues: dict[Connection, deque[PendingPacket]], connection: Connection) -> PendingPacket:

@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 
 from edge.gateway.connections.connection import Connection
 from edge.gateway.delivery.fanout import Fanout
+from edge.gateway.delivery.value_waits import ValueWaits
 from edge.gateway.limits.outflow import Outflow
 from edge.gateway.limits.rate import Rate, Window
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
@@ -42,7 +43,7 @@ class FakeClient:
     """The fan-out's view of a connection; the test controls the client side."""
 
     is_slow = False
-    history = held_messages = mount = move = None
+    history = held_messages = mount = move = value_order = None
     filters = ()
     outflow: Outflow | None = None
 
@@ -102,6 +103,7 @@ class Setting:
             lambda _: None,
             LiveOrder(),
             self.tracing,
+            ValueWaits(Mock()),
         )
 
     def subscribe(self, client_id: str, filter: str, subscription: Subscription) -> None:

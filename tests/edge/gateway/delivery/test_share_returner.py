@@ -27,7 +27,9 @@ async def test_all_but_sent_qos_2_returns(is_closed):
     local, returner = LocalSubscriptions(), ShareReturner(link, counters)
     local.add(member, GROUP, Subscription(2))
     tracing = SimpleNamespace(active=None)
-    fanout = Fanout(local, None, counters, None, lambda _: member, returner.requeue_record, None, tracing)
+    fanout = Fanout(
+        local, None, counters, None, lambda _: member, returner.requeue_record, None, tracing, None
+    )
     for number in range(6):
         headers = encode_headers(message_headers((0, number), 2, filter=GROUP), 0, number, "c")
         fanout.take([Message(value=b"%d" % number, headers=headers)])

@@ -2,6 +2,7 @@
 
 import asyncio
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 from coordinator.services import Services
 from coordinator.subscriptions.requests import SubscriptionRequests
@@ -37,15 +38,20 @@ async def idle():
 
 
 class FakeClient:
-    history = last_sent = held_messages = mount = move = max_subscriptions = tracer = None
+    feed = history = held_messages = mount = move = max_subscriptions = tracer = None
     login = NO_LOGIN
 
     def __init__(self, *patterns, is_persistent=True):
         self.client_id, self.id = "c", "handle"
-        self.has_published = self.is_persistent = False
+        self.has_published = self.has_lowered_qos_2 = self.is_persistent = False
         self.is_fenced, self.reason, self.answers = False, None, []
         self.handle = SimpleNamespace(
-            id=self.id, client_id="c", client_type="DEVICE", is_persistent=is_persistent, sent=()
+            id=self.id,
+            client_id="c",
+            client_type="DEVICE",
+            is_persistent=is_persistent,
+            sent=(),
+            clean_queue=None,
         )
         self.core = SimpleNamespace(
             state=State.CONNECTED, limits=ServerLimits(), in_flight=0, may_receive=None
@@ -60,8 +66,6 @@ class FakeClient:
 
     def changed(self):
         pass
-
-    forget_old_history = changed
 
     def disconnect_soon(self, reason):
         self.reason = reason
@@ -172,7 +176,7 @@ class Harness:
         self.watchdog = SimpleNamespace(check=lambda: None)
         parts = self.local, DeduplicationOffsets(), self.connections, self, self.watchdog, NothingRetained()
         self.context = edge_context(self.log, exclusive=exclusive, **limits)
-        self.subscribing = NodeSubscriptions(self.context, *parts)
+        self.subscribing = NodeSubscriptions(self.context, *parts, Mock())
 
     def ask(self, client, *filters):
         """Send a SUBSCRIBE at QoS 1."""

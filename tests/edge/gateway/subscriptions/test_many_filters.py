@@ -71,7 +71,7 @@ class FakeGateway:
         link.append = self.append
         retained = RetainedDelivery(link, self.local, Counters(), list, self.deduplication.published)
         parts = self.local, self.deduplication, Connections(), self, Mock(), retained
-        self.subscribing = NodeSubscriptions(edge_context(link, exclusive=True), *parts)
+        self.subscribing = NodeSubscriptions(edge_context(link, exclusive=True), *parts, Mock())
 
     def prepare(self, _peer, query, answer):
         self.lookups.append(query.group)

@@ -24,7 +24,7 @@ LIMITS = ServerLimits(maximum_in_flight=10)
 class FakeConnection:
     """A feed's view of a connection; the test controls the client side."""
 
-    tracer = handle = history = last_sent = held_messages = mount = move = None
+    tracer = handle = history = held_messages = mount = move = value_order = None
     filters = ()
     feed = None
     is_fenced = is_congested = fills_socket = has_initial_messages = False
