@@ -99,6 +99,7 @@ class Clients:
         packet = Connect(name, clean_start=False)
         client = await Client.connect(node["host"], node["port"], packet, receive, self.sessions[name])
         self.connected.append(client)
+        self.sessions[name] = client.session  # a new one, unless the session was present
         assert client.connected.result().session_present == is_known, name
         return client
 
