@@ -7,7 +7,7 @@ import pytest
 from edge.mqtt.packets import PubAck
 from edge.mqtt.properties import Properties
 from tests.live.device import V5, Device
-from tests.live.peers import Peer, within
+from tests.live.peers import Peer, sibling, within
 from tests.live.raw import raw_connection
 
 pytestmark = pytest.mark.integration
@@ -60,6 +60,24 @@ async def test_a_value_at_qos_0_waits_behind_a_backlog_and_is_not_queued(gw1, pu
         await publisher.publish(topic, "online", 0, retain=True)
         await asyncio.sleep(1)
         assert await within(Device(raw).take(3)) == ["fills the window", "offline", "online"]
+
+
+@pytest.mark.parametrize("kind", KINDS[:2])
+async def test_no_value_waits_for_one_that_the_queue_has_dropped(gw1, publisher, topic, unique, kind):
+    ending = sibling(topic, f"{topic}-ending")
+    async with raw_connection(gw1, V5, unique(kind), **session_of(kind, receive_maximum=1)) as raw:
+        watcher = Device(raw)
+        await watcher.subscribe(topic, 1)
+        await watcher.subscribe(ending, 1)
+        await publisher.publish(topic, "fills the window")
+        first = await watcher.next()
+        await publisher.publish(ending, "dropped", retain=True)
+        await publisher.publish(topic, "online", 0, retain=True)
+        await asyncio.sleep(1)
+        await watcher.unsubscribe(ending)
+        raw.send(PubAck(first.packet_id))
+        assert await within(watcher.take(1), 10) == ["online"]
+    await publisher.publish(ending, b"", retain=True)
 
 
 @pytest.mark.parametrize("kind", KINDS)

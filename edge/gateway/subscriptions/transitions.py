@@ -26,6 +26,7 @@ from edge.gateway.subscriptions.floors import SubscriptionFloors
 from edge.gateway.subscriptions.queue_barrier import QueueBarrier
 from edge.gateway.subscriptions.registry import Registry
 from edge.gateway.subscriptions.writer import SubscriptionWriter
+from edge.mqtt.states import State
 from sluicemq.contracts.session_event import StoredHistory
 from sluicemq.contracts.shared_record import is_group
 from sluicemq.contracts.wall_clock import epoch_ms
@@ -179,11 +180,13 @@ class Transitions:
         self._call_later(connection, max(due_in, _PAUSE), partial(self._await_messages, connection, history))
 
     def _await_messages(self, connection: Connection, history: SubscriptionHistory) -> None:
-        if connection.feed is None:  # its session is still being resumed
+        if connection.core.state is State.CLOSED:
+            self.leave(connection)
+        elif connection.feed is None:  # its session is still being resumed
             self._prune_later(connection, history)
-            return
-        prune = partial(self._prune, connection, history, epoch_ms())
-        self._barrier.when_finished(connection, partial(self._call_later, connection, _PAUSE, prune))
+        else:
+            prune = partial(self._prune, connection, history, epoch_ms())
+            self._barrier.when_finished(connection, partial(self._call_later, connection, _PAUSE, prune))
 
     def _prune(self, connection: Connection, history: SubscriptionHistory, finished_at_ms: int) -> None:
         history.prune(finished_at_ms)

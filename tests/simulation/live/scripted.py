@@ -16,7 +16,7 @@ from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel, Subscribe, Subscription, Unsubscribe
 from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
-from tests.live.device import V5, Device
+from tests.live.device import V5, Device, device
 from tests.live.peers import Peer
 from tests.live.raw import raw_connection
 from tests.simulation.machine import identities
@@ -165,6 +165,16 @@ async def test_changes_are_slowed_and_then_refused_until_the_queue_is_read(
         began_at = clock()
         assert await client.change(("ending", None), (client_id, 1)) == [0, 1]
         assert clock() - began_at < 1
+
+
+async def test_an_mqtt_3_client_is_disconnected_if_it_may_not_unsubscribe(stack, unique, monkeypatch):
+    client_id = unique("device")
+    async with device(stack.mqtt[0], client_id) as client:
+        await client.subscribe(f"{client_id}/#", 0)
+        await client.subscribe(client_id, 1)
+        monkeypatch.setattr(transitions, "_MAX_BYTES", 1)
+        client.raw.send(Unsubscribe(2, (client_id,)))
+        assert not await client.raw.packet()
 
 
 @pytest.mark.parametrize("kind", PERSISTENT)
