@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from sluicemq.contracts.kafka_topics import KafkaTopics
-from sluicemq.contracts.router_record import CLAIMS
+from sluicemq.contracts.router_record import CLAIMS, KEY
 from sluicemq.contracts.subscription_record import encode_key
 from sluicemq.kafka_io import OFFSET_BEGINNING, Kafka, TopicPartition
 from sluicemq.kafka_io.batches import Batch
@@ -37,7 +37,9 @@ class RolloverWatch:
         return sorted(at - wall_minus_monotonic for at in self._claimed_at.copy())
 
     def _take(self, batch: Batch) -> None:
-        self._claimed_at.update(record.timestamp()[1] / 1000 for record in batch.records)
+        self._claimed_at.update(
+            record.timestamp()[1] / 1000 for record in batch.records if record.key() == KEY
+        )
         # Any record makes the new generation's table outdated; this one deletes a subscription that never existed.
         self._producer.produce(self._topics.subscriptions, None, encode_key("rollovers", "unused"), 0)
         self._producer.poll(0)

@@ -10,8 +10,9 @@ import contextlib
 import logging
 import signal
 import sys
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import TextIO
 
@@ -34,12 +35,14 @@ from routing.size_guard import size_limits
 from routing.skipping import SkippedOffsets
 from routing.supervision.election import Election
 from routing.supervision.heartbeats import Heartbeats
-from routing.supervision.hooks_file import HooksFile
+from routing.supervision.hook_versions import HookVersions
+from routing.supervision.hooks_file import HooksFile, error_of
 from routing.supervision.jvm import Jvm
 from routing.supervision.observed import observed
 from routing.supervision.overlap import PreparedQuery
 from routing.supervision.planning import QueryPlan
 from routing.supervision.requirements import Requirements
+from routing.supervision.router_log import RouterLog
 from routing.supervision.router_stats import RouterStats
 from routing.supervision.supervisor import Supervisor
 from routing.supervision.survey import read_table
@@ -57,7 +60,7 @@ from sluicemq.router_steps.drops import Keep, reported_to, uncounted
 from sluicemq.router_steps.routed import ReroutedRange
 from sluicemq.routes.connection_options import connection_options
 from sluicemq.routes.datasource import SHAPES_SEPARATOR, MqttRoutes, default_snapshot_dir
-from sluicemq.routes.errors import RoutingError
+from sluicemq.routes.errors import RouteTableError, RoutingError
 from sluicemq.routes.kafka import RouteLog
 from sluicemq.routes.sources import register_sources
 from sluicemq.telemetry.background import exiting_on_failure
@@ -207,20 +210,37 @@ def watch_hooks(
     spark: SparkSession, settings: Settings, failures: FailureLog | None = None
 ) -> HooksFile | None:
     """Load and validate the hooks, if any; follow edits of the file, and report to `failures`. Raises `HooksError`."""
-
-    def validate(configuration: HooksConfiguration) -> None:
-        if any(lookup.format == MqttRoutes.name() for lookup in configuration.lookups):
-            register_sources(spark)  # only on demand, because it starts Python processes
-        hooks = Hooks(configuration)
-        hooks.validate(spark, settings.topics)
-        if hooks.kafka_topics and settings.rollover_seconds is not None:
-            # Markers cover only the broker's own Kafka topics (drain_barrier.py).
-            raise HooksError(
-                f"{settings.hooks_file}: a rule writes to a Kafka topic of your own; start the router with"
-                " --rollover pause"
-            )
-
+    validate = partial(_validate, spark, settings)
     return HooksFile(settings.hooks_file, validate, failures) if settings.hooks_file else None
+
+
+def hook_versions(
+    spark: SparkSession, settings: Settings, may_store: Callable[[], bool] = lambda: True
+) -> HookVersions:
+    """A router without hooks needs them too: its predecessor or its successor may have some."""
+    validate = partial(_validate, spark, settings)
+    return HookVersions(RouterLog(settings.kafka, settings.topics), partial(error_of, validate), may_store)
+
+
+def _validate(spark: SparkSession, settings: Settings, configuration: HooksConfiguration) -> None:
+    if any(lookup.format == MqttRoutes.name() for lookup in configuration.lookups):
+        register_sources(spark)  # only on demand, because it starts Python processes
+    hooks = Hooks(configuration)
+    hooks.validate(spark, settings.topics)
+    if hooks.kafka_topics and settings.rollover_seconds is not None:
+        # Markers cover only the broker's own Kafka topics (drain_barrier.py).
+        raise HooksError(
+            f"{settings.hooks_file}: a rule writes to a Kafka topic of your own; start the router with"
+            " --rollover pause"
+        )
+
+
+def hooks_for(plan: QueryPlan, file: HooksFile | None, versions: HookVersions) -> Hooks | None:
+    """The hooks of a query that is about to start. Without a file, the log may still have earlier hooks' records."""
+    if file is not None:
+        return file.for_plan(plan, versions)
+    hooks = versions.for_plan(plan, HooksConfiguration())
+    return hooks if plan.has_hooked_topic else None
 
 
 def prepare_query(
@@ -232,10 +252,6 @@ def prepare_query(
 ) -> PreparedQuery:
     """Build a generation's query, without starting it."""
     generation = plan.generation
-    if (
-        hooks is None and plan.has_hooked_topic
-    ):  # the log may still have records that earlier hooks have caused
-        hooks = Hooks(HooksConfiguration())
     publishes = stream_publishes(
         spark,
         settings.kafka,
@@ -328,7 +344,16 @@ def _keep(plan: QueryPlan, settings: Settings, drop_log: ReportLog) -> Keep:
     return reported_to(topic) if can_drop and (topic := drop_log.prepare()) else uncounted
 
 
-def _supervisor(spark: SparkSession, jvm: Jvm, settings: Settings, hooks: HooksFile | None) -> Supervisor:
+def _supervisor(
+    spark: SparkSession, jvm: Jvm, settings: Settings, hooks: HooksFile | None
+) -> tuple[Supervisor, HookVersions]:
+    def role_changed(is_active: bool) -> None:
+        _write_line(sys.stdout, ACTIVE if is_active else STANDING_BY)
+        if is_active:
+            versions.store()  # its query may have started while another router was active
+        else:
+            versions.forget()
+
     def is_alive() -> bool:
         if not jvm.is_alive():
             supervisor.stop()  # an idle standby would not notice
@@ -338,10 +363,11 @@ def _supervisor(spark: SparkSession, jvm: Jvm, settings: Settings, hooks: HooksF
     is_contested = settings.trigger != "available-now"
     election = Election(is_contested=is_contested)
     heartbeats = Heartbeats(settings.kafka, settings.topics.router, election, is_alive)
+    versions = hook_versions(spark, settings, lambda: not election.is_lost)
     source = RouteLog(settings.kafka, settings.topics.publishes)
     supervisor = Supervisor(
         prepare=lambda plan: prepare_query(
-            spark, settings, plan, hooks.for_plan(plan) if hooks else None, _keep(plan, settings, drop_log)
+            spark, settings, plan, hooks_for(plan, hooks, versions), _keep(plan, settings, drop_log)
         ),
         started=lambda: _write_line(sys.stdout, STARTED),
         kafka=settings.kafka,
@@ -351,7 +377,7 @@ def _supervisor(spark: SparkSession, jvm: Jvm, settings: Settings, hooks: HooksF
         scratch=Path(SparkFiles.getRootDirectory()),  # in spark.local.dir; Spark removes it
         election=election,
         heartbeats=heartbeats.running if is_contested else contextlib.nullcontext,
-        role_changed=lambda is_active: _write_line(sys.stdout, ACTIVE if is_active else STANDING_BY),
+        role_changed=role_changed,
         keep_warm=lambda plan: rehearse(spark, settings, plan),
         hooks=hooks,
         drop_log=drop_log,
@@ -359,7 +385,7 @@ def _supervisor(spark: SparkSession, jvm: Jvm, settings: Settings, hooks: HooksF
         stats=RouterStats(heap_mib=jvm.heap_mib(), most_routes=routes_in_broadcast(jvm.broadcast_bytes())),
         check_spark=Requirements(jvm, source.topic, source.partitions, settings.real_time_queries).check,
     )
-    return supervisor
+    return supervisor, versions
 
 
 def join_shapes(shapes: frozenset[Shape]) -> str:
@@ -395,7 +421,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     if hooks is not None:
         hooks.trials = HookTrials(spark, settings.kafka, settings.topics, lambda: hooks.configuration)
     jvm = Jvm(spark)
-    supervisor = _supervisor(spark, jvm, settings, hooks)
+    supervisor, versions = _supervisor(spark, jvm, settings, hooks)
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: supervisor.stop())
     try:
@@ -414,6 +440,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
             if jvm.is_gone:
                 supervisor.stats.process_failed(JVM_GONE)
                 raise ConnectionError
+        if not supervisor.election.has_successor:  # what is published from now on needs only the next hooks
+            with contextlib.suppress(RouteTableError):
+                versions.store(RouteLog(settings.kafka, settings.topics.publishes).ends())
     except (RoutingError, KafkaIOError) as error:
         _write_line(sys.stderr, f"The router has stopped: {error}")
         return 1

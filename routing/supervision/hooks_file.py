@@ -2,7 +2,7 @@
 
 Overlapping generations must derive the same output from a message, or consumers could not drop the duplicates. So an
 edit is no rollover: the running query stops, and the next one keeps the replaced hooks for every offset that the
-stopped one may have read.
+stopped one may have read (hook_versions.py).
 """
 
 import logging
@@ -19,7 +19,8 @@ from routing.errors import HooksError
 from routing.failures import Failure
 from routing.hooks.configuration import NO_HOOKS, HooksConfiguration, read_configuration
 from routing.hooks.failure_log import FailureLog, FailureTally
-from routing.hooks.hooks import Hooks, ReplacedHooks
+from routing.hooks.hooks import Hooks
+from routing.supervision.hook_versions import HookVersions
 from routing.supervision.planning import QueryPlan
 from sluicemq.contracts.state_record import HookState
 
@@ -44,20 +45,16 @@ class HooksFile:
         self._file = file
         self._validate = validate
         self.failures = failures
-        self._hooks = Hooks(read_configuration(file))
-        validate(self._hooks.configuration)
-        self._warn_if_empty(self._hooks.configuration)
-        self._seen: HooksConfiguration | str = self._hooks.configuration
+        self.configuration = read_configuration(file)
+        """What applies to new messages."""
+        validate(self.configuration)
+        self._warn_if_empty(self.configuration)
+        self._seen: HooksConfiguration | str = self.configuration
         self._accepted: HooksConfiguration | None = None
         self._poll_at = self._validate_at = 0.0
         self.error: str | None = None
         """Why the file's present content is not in effect."""
         self.trials: HookTrials | None = None
-
-    @property
-    def configuration(self) -> HooksConfiguration:
-        """What applies to new messages."""
-        return self._hooks.configuration
 
     def states(self) -> tuple[HookState, ...]:
         """The hooks for the router's status."""
@@ -70,7 +67,7 @@ class HooksFile:
             self._poll_at = time.monotonic() + POLL_SECONDS
             previous = self._seen
             self._seen = self._read()
-            if self._seen == self._hooks.configuration:
+            if self._seen == self.configuration:
                 self.error = None
             elif self._seen != previous:
                 self._validate_at = 0.0
@@ -81,30 +78,22 @@ class HooksFile:
     @property
     def needs_reloads(self) -> bool:
         """Whether a new query could differ without an edit, by a lookup's rows."""
-        return bool(self._hooks.configuration.lookups)
+        return bool(self.configuration.lookups)
 
     def follow(self) -> None:
         """Like `poll`, on a standby: it routes nothing, so an edit applies at once."""
         self.poll()
-        self._hooks = Hooks(self._accepted or self._hooks.configuration)
+        self.configuration = self._accepted or self.configuration
         self._accepted = None
 
-    def for_plan(self, plan: QueryPlan) -> Hooks:
+    def for_plan(self, plan: QueryPlan, versions: HookVersions) -> Hooks:
         """The hooks of a query that is about to start."""
-        hooks = self._hooks
-        generation = plan.generation
-        if self._accepted is not None:
-            replaced = (*hooks.replaced, ReplacedHooks(hooks.configuration, plan.source_ends or {}))
-            hooks = Hooks(self._accepted, tuple(filter(self._still_loads, replaced)))
-            self._accepted = None
-        starts = [generation.starts or {}, *generation.paused.values()]
-        needed = tuple(earlier for earlier in hooks.replaced if any(map(earlier.applies_from, starts)))
-        self._hooks = replace(hooks, replaced=needed)
+        hooks = versions.for_plan(plan, self._accepted or self.configuration)
+        self.configuration = hooks.configuration
+        self._accepted = None
         if self.trials is not None:
             self.trials.prepare()
-        if self.failures is None:
-            return self._hooks
-        return replace(self._hooks, reports_to=self.failures.reports.prepare())
+        return replace(hooks, reports_to=self.failures.reports.prepare()) if self.failures else hooks
 
     def _read(self) -> HooksConfiguration | str:
         try:
@@ -113,7 +102,7 @@ class HooksFile:
             return str(error)
 
     def _consider(self, edit: HooksConfiguration | str) -> None:
-        error = edit if isinstance(edit, str) else self._error_of(edit)
+        error = edit if isinstance(edit, str) else error_of(self._validate, edit)
         if error is None and not isinstance(edit, str):
             _log.info("Reloaded %s", self._file)
             self._warn_if_empty(edit)
@@ -127,18 +116,13 @@ class HooksFile:
         if configuration.is_empty:
             _log.warning("%s: %s", self._file, NO_HOOKS)
 
-    def _still_loads(self, replaced: ReplacedHooks) -> bool:
-        if error := self._error_of(replaced.configuration):
-            _log.warning(
-                "Messages that are routed again get the new hooks, because the old ones fail: %s", error
-            )
-        return error is None
 
-    def _error_of(self, configuration: HooksConfiguration) -> str | None:
-        try:
-            self._validate(configuration)
-        except HooksError as error:
-            return str(error)
-        except (PySparkException, Py4JJavaError) as error:
-            return f"{self._file}: {Failure.of(error).summary}"
-        return None
+def error_of(validate: Callable[[HooksConfiguration], None], configuration: HooksConfiguration) -> str | None:
+    """Why a configuration cannot run, if so."""
+    try:
+        validate(configuration)
+    except HooksError as error:
+        return str(error)
+    except (PySparkException, Py4JJavaError) as error:
+        return Failure.of(error).summary
+    return None

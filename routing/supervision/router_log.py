@@ -1,4 +1,4 @@
-"""The router's position, its generation numbers and the announced removals of targets, in `tbmq.sys.router`."""
+"""The router's position, hooks, generation numbers and announced removals of targets, in `tbmq.sys.router`."""
 
 from contextlib import suppress
 
@@ -6,7 +6,7 @@ from routing.errors import CheckpointError
 from routing.supervision.generations import Position
 from sluicemq.contracts import typed_json
 from sluicemq.contracts.kafka_topics import KafkaTopics
-from sluicemq.contracts.router_record import CLAIMS, KEY, PARTITIONS, POSITIONS, REMOVALS, Removal
+from sluicemq.contracts.router_record import CLAIMS, HOOKS_KEY, KEY, PARTITIONS, POSITIONS, REMOVALS, Removal
 from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.errors import RecordError
 from sluicemq.kafka_config.errors import KafkaNotReadyError
@@ -15,6 +15,8 @@ from sluicemq.kafka_io.topics import TopicRejectedError, create_topics, partitio
 from sluicemq.kafka_io.writing import driver_writer
 from sluicemq.routes.errors import RouteTableError
 from sluicemq.routes.kafka import RouteLog
+
+_MOST_HOOKS_BYTES = 900_000
 
 
 class RouterLog:
@@ -26,6 +28,7 @@ class RouterLog:
         self._log = RouteLog(kafka, topics.router)
         self._removals: dict[str, int] = {}
         self._removals_end = 0
+        self._hooks: bytes | None = None
 
     def create(self) -> None:
         """Create the topic if it is missing. An operator deletes it to have the whole log routed again.
@@ -60,13 +63,24 @@ class RouterLog:
         if start <= self._removals_end <= end:  # unless the topic was recreated
             start = self._removals_end
         for record in self._log.records(REMOVALS, start, end) if start < end else ():
-            if (key := record.key()) and (value := record.value()):
+            if record.key() == HOOKS_KEY:
+                self._hooks = record.value()
+            elif (key := record.key()) and (value := record.value()):
                 with suppress(RecordError, UnicodeDecodeError):
                     until_ms = typed_json.load(Removal, value, "a removal").until_ms
                     # A writer whose clock is ahead must not pause the topic for longer than it meant to.
                     self._removals[key.decode()] = until_ms - max(0, record.timestamp()[1] - epoch_ms())
         self._removals_end = end
         return self._removals
+
+    def load_hooks(self) -> bytes | None:
+        """What `store_hooks` has got last, from any router."""
+        self.removals()
+        return self._hooks
+
+    def store_hooks(self, value: bytes) -> None:
+        """Replace the record of the hooks. One that Kafka would reject removes it instead."""
+        self._append(REMOVALS, value if len(value) <= _MOST_HOOKS_BYTES else None, HOOKS_KEY)
 
     def load(self) -> Position | None:
         """The position that was stored last, if any.
@@ -88,9 +102,9 @@ class RouterLog:
         """Replace the position; None removes it. A stale write is safe: it only makes the next start replay more."""
         self._append(POSITIONS, position.encode() if position else None)
 
-    def _append(self, partition: int, value: bytes | None) -> int:
+    def _append(self, partition: int, value: bytes | None, key: bytes = KEY) -> int:
         try:
-            _, offset = driver_writer(self._kafka).write(self._log.topic, KEY, value, partition=partition)
+            _, offset = driver_writer(self._kafka).write(self._log.topic, key, value, partition=partition)
         except KafkaException as failure:
             raise RouteTableError(f"cannot write to {self._log.topic}: {failure.args[0].str()}") from None
         return offset

@@ -7,7 +7,8 @@ CLAIMS, POSITIONS, HEARTBEATS = PARTITIONS = range(3)
 """A claim has an empty value; its offset + 1 is the number of a new generation. The others are JSON (`typed_json`)."""
 KEY = b"router"
 REMOVALS = CLAIMS
-"""The partition of each `Removal`."""
+"""The partition of each `Removal`, and of the record with `HOOKS_KEY`."""
+HOOKS_KEY = b"\0hooks"
 
 STANDBY, STARTING, ROUTING, YIELDING = "standby", "starting", "routing", "yielding"
 """A router can take over; has the active role and is catching up; has caught up; is stopping, failing or stuck."""

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from pyspark.sql import SparkSession
 
-from routing.job import Settings, prepare_query, watch_hooks
+from routing.job import Settings, hook_versions, hooks_for, prepare_query, watch_hooks
 from routing.supervision.supervisor import Supervisor
 from tests.routing.broker import Broker
 from tests.supervisor_thread import Running, supervising
@@ -37,9 +37,10 @@ def running_router(
         hooks_file,
     )
     hooks = watch_hooks(spark, settings)
+    versions = hook_versions(spark, settings)
     started = threading.Event()
     supervisor = Supervisor(
-        prepare=lambda plan: prepare_query(spark, settings, plan, hooks and hooks.for_plan(plan)),
+        prepare=lambda plan: prepare_query(spark, settings, plan, hooks_for(plan, hooks, versions)),
         started=started.set,
         kafka=settings.kafka,
         topics=settings.topics,

@@ -85,9 +85,9 @@ def test_rollovers_lose_nothing_and_keep_the_order(
             numbers.append(int(record.value or b""))
             if len(numbers) % 50 == 0:
                 broker.subscribe("c2", "elsewhere", "n2")  # only a change causes a rollover
-            if router.supervisor.plan.generation.number == 2:
+            if router.supervisor.plan.generation.number == 3:  # the record of the hooks has taken a number
                 broker.subscribe("c3", "r/+", "n2")  # More than once: it is the same subscription.
-            if router.supervisor.plan.generation.number >= 4 and not done.is_set():
+            if router.supervisor.plan.generation.number >= 5 and not done.is_set():
                 done.set()
                 publisher.join()
                 broker.flush()
