@@ -103,8 +103,8 @@ class HookedSource(Source):
             effects.retained.append(content.settlement)
         elif stored := self._retain(content):
             effects.retained += stored
-            # The value itself ends the wait. A notice is in another partition, and could be read before it.
-            self._take(*content.source, _SETTLED)
+            if content.reviewed_topic is not None:  # its settlement would say that it has no result
+                self._take(*content.source, _SETTLED)
 
     def _take(self, partition: int, offset: int, output: int) -> None:
         source = partition_at_source(partition)

@@ -21,6 +21,7 @@ from coordinator.subscriptions.route_headers import RouteHeaders
 from sluicemq.contracts import retained_record, session_event
 from sluicemq.contracts.hooked_record import INTENT, PASSED_PREFIX, Notice
 from sluicemq.contracts.link.port import InboundMessage, Result
+from sluicemq.contracts.partitioner import partition_of
 from sluicemq.contracts.record_sizes import ENVELOPE_BYTES, packet_limit, record_bytes
 from sluicemq.contracts.retained_record import Acceptance, RetainedRecord
 from sluicemq.contracts.session_event import ExchangesChanged
@@ -53,6 +54,7 @@ class BatchPublisher:
         self.hooks = decision.retention
         self._kafka = context.kafka
         self._topics = context.topics
+        self._partitions = context.partitions
         self._partitioner = context.partitioner
         self._routes = routes
         self._decision = decision
@@ -169,7 +171,8 @@ class BatchPublisher:
 
     def _notify(self, transaction: Transaction, notice: Notice, report: OnDelivery | None) -> None:
         key, headers = notice.encode()
-        transaction.produce(self._topics.retained, None, key, headers, on_delivery=report)
+        partition = partition_of(notice.topic.encode(), self._partitions[self._topics.retained])
+        transaction.produce(self._topics.retained, None, key, headers, partition, report)
 
     def _produce(
         self,

@@ -52,7 +52,7 @@ class RetainedService:
         self.reviews = Reviews(
             self.view, context.topics.publishes, context.partitioner, context.publish_appender
         )
-        self._awaited = AwaitedValues(self.view)
+        self._awaited = AwaitedValues()
         self._updates = ViewUpdates(self.view, self.quota, repairs, counters, self.reviews, self._awaited)
         starts = dict.fromkeys(range(partitions), 0)
         self._tail = LogTail(context.reader, topic, starts, self._updates.take, compact_retained)

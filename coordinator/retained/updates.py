@@ -8,7 +8,7 @@ from coordinator.retained.quota import RetainedQuota
 from coordinator.retained.repairs import Repairs
 from coordinator.retained.reviews import Reviews
 from sluicemq.contracts import retained_record
-from sluicemq.contracts.hooked_record import AWAITED_SECONDS, INTENT, NOTICE_PREFIX, Notice
+from sluicemq.contracts.hooked_record import INTENT, NOTICE_PREFIX, Notice
 from sluicemq.contracts.retained_record import RetainedRecord
 from sluicemq.contracts.retained_view import RetainedEffect, RetainedView
 from sluicemq.contracts.wall_clock import epoch_ms
@@ -57,8 +57,7 @@ class ViewUpdates:
                 continue
             try:
                 if key.startswith(NOTICE_PREFIX):
-                    if self._is_live or now_ms - message.timestamp()[1] < AWAITED_SECONDS * 1_000:
-                        self._take_notice(Notice.decode(key, record_headers(message)))
+                    self._take_notice(Notice.decode(key, record_headers(message)))
                     continue
                 record = retained_record.decode(key, message.value(), record_headers(message))
             except RecordError as error:
@@ -66,7 +65,6 @@ class ViewUpdates:
                 log.warning("Skipping retained record %d:%d: %s", *position_of(message), error)
                 continue
             verdict = self._quota.take(record, now_ms, position_of(message))
-            self._awaited.settle(record.topic, record.partition, record.offset)
             if self._is_live:
                 self._react(record, verdict)
             elif verdict is RetainedEffect.STALE:
@@ -91,7 +89,6 @@ class ViewUpdates:
         self._schedule_expiry()
         self._repairs.stop()
         self._reviews.stop()
-        self._awaited.stop()
 
     def _take_notice(self, notice: Notice) -> None:
         if not notice.is_review:

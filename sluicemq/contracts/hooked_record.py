@@ -32,8 +32,6 @@ NOTICE_PREFIX = b"\0awaited\0"
 """Before the topic, in the key of a `Notice`."""
 INTENT = NOTICE_PREFIX
 """The key of a notice for no topic: its transaction is about to retain values (coordinator/publishing)."""
-AWAITED_SECONDS = 30.0
-"""The longest that a notice makes reads wait. It outlasts a failover, but clients can subscribe without a router."""
 PAUSE_KEY = b"pause"
 """The key of a `Pause`."""
 
@@ -48,14 +46,17 @@ def is_transformable(topic: str) -> bool:
 
 
 class Notice(NamedTuple):
-    """A record of `tbmq.msg.retained` without a value: a message to retain is passing the transformations."""
+    """A record of `tbmq.msg.retained` without a value: a message to retain is passing the transformations.
+
+    It belongs in the partition of its topic's values.
+    """
 
     topic: str
     partition: int
     offset: int
     """Of the message in `tbmq.msg.all`."""
     is_settled: bool = False
-    """It has passed them, and has left no value on this topic."""
+    """It has passed them, and any result on this topic precedes this record."""
     is_review: bool = False
     """What has passed them is the stored value with this position, and it has no result."""
 
@@ -81,7 +82,7 @@ class Pause(bytes):
     @property
     def ends(self) -> tuple[int, ...]:
         """By partition, where the router's earlier records end. Raises `RecordError`."""
-        return retained_record.decode_offsets(self)
+        return tuple(h.number("(value)", end, 1 << 62) for end in self.split(b","))
 
 
 class HookedRecord(NamedTuple):

@@ -52,12 +52,11 @@ def test_each_output_is_taken_once_and_in_order(generations):
     assert taken == OUTPUTS
 
 
-def test_a_notice_ends_the_wait_only_if_no_value_does():
+def test_a_notice_is_settled_whatever_has_become_of_its_message():
     hooked = source()
-    apply(hooked, 0, 0, RETAIN)
-    assert apply(hooked, 0, 0, SETTLE).retained == []
-    apply(hooked, 0, 1, PUBLISH)
-    for offset in (1, 2):
+    for offset, action in enumerate((RETAIN, PUBLISH, None)):
+        if action:
+            apply(hooked, 0, offset, action)
         assert apply(hooked, 0, offset, SETTLE).retained == [Notice("t", 0, offset, is_settled=True)]
 
 

@@ -47,7 +47,9 @@ def batch_publisher(cluster, delayed_max=0):
         of=lambda wanted: [ROUTES for _ in wanted],
         version=(),
     )
-    context = SimpleNamespace(kafka=cluster.kafka, topics=cluster.topics, partitioner=PARTITIONER)
+    context = SimpleNamespace(
+        kafka=cluster.kafka, topics=cluster.topics, partitioner=PARTITIONER, partitions={}
+    )
     retained = RetainedQuota(RetainedView(), 0, 0, Counters())
     delaying = DelayedPublisher(PARTITIONER, DelayedQuota(delayed_max))
     return BatchPublisher(

@@ -149,8 +149,9 @@ async def test_without_a_router_a_value_waits(stack, publisher, subscribed, topi
     stack.pause("router")
     try:
         await publisher.publish(topic, PIN, retain=True)
-        client = await subscribed(topic)
-        assert await client.payloads() == ["before"]
+        subscribing = asyncio.ensure_future(subscribed(topic))
+        await asyncio.wait([subscribing], timeout=5)
+        assert not subscribing.done()
     finally:
         stack.resume("router")
-    assert await client.payloads(1, TIMEOUT) == [HIDDEN]
+    assert await (await subscribing).payloads(1, TIMEOUT) == [HIDDEN]

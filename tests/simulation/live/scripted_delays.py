@@ -120,3 +120,21 @@ async def test_what_hooks_have_moved_keeps_its_order_when_partitions_are_added(h
         came = await watcher.take(2 * len(topics))
     for topic in topics:
         assert [message.payload for message in came if message.topic == topic] == [b"old", b"new"]
+
+
+@pytest.mark.parametrize("restarts", [False, True], ids=["same coordinator", "new coordinator"])
+async def test_a_subscriber_waits_for_an_acknowledged_value_however_long_the_router_stands(hooked, restarts):
+    [gateway], router = hooked.mqtt, hooked.supervisor.cluster.components["router"].process
+    async with peer(gateway) as publisher:
+        await publisher.publish("door", "locked", retain=True)
+        await asyncio.sleep(IN_TRANSIT)
+        router.freeze()
+        await publisher.publish("door", "open", retain=True)
+    await asyncio.sleep(40)
+    if restarts:
+        hooked.kill("gw1")
+        await asyncio.sleep(20)
+    asyncio.get_running_loop().call_later(40, router.resume)
+    async with peer(gateway, keep_alive=0) as subscriber:
+        await subscriber.subscribe("door")
+        assert await subscriber.payloads() == ["open"]
