@@ -80,7 +80,7 @@ class TestDevice:
         traffic.messages[80].sent_through.append("gw2")
         traffic.client(is_application=True).receive(range(81)).receive(range(80, 200))
         client = traffic.client().receive(range(80)).receive([80], is_unacknowledged=True)
-        client.leave(90.5).connect(90.6).receive(range(80, 85))
+        client.leave(90.5).connect(90.6).receive([80], dup=True).receive(range(81, 85))
         client.leave(99.5).connect(124.5).receive(range(95, 200))
         assert len(count(traffic, counted).violations()) == violations
 

@@ -133,3 +133,12 @@ class TestNoLocal:
         traffic = Traffic()
         subscribe(self.publisher(traffic), "t", 99.5).receive(range(first, 200))
         assert bool(traffic.violations()) == is_wrong
+
+
+@pytest.mark.parametrize(("filter", "is_wrong"), [(GROUP, False), ("t", True)])
+def test_only_a_share_group_may_get_values_out_of_order(filter, is_wrong):
+    traffic = Traffic()
+    traffic.messages[100].retain = traffic.messages[101].retain = True
+    traffic.client(filter).receive([*range(100), 101, 100, *range(102, 200)])
+    traffic.client(GROUP if filter == GROUP else "other")
+    assert any("the value" in violation for violation in traffic.violations()) == is_wrong

@@ -29,6 +29,7 @@ from tests.simulation.clients import (
 )
 from tests.simulation.hasty_clients import (
     FadingPlan,
+    FicklePlan,
     HastyPublisherPlan,
     HastySubscriberPlan,
     PromptedPlan,
@@ -257,11 +258,11 @@ def subscription_options(random):
 
 @feature
 def shared_options(random):
-    """Each member has its own options, and keeps changing them."""
+    """Each member has its own options, and keeps changing them. The first also changes its QoS."""
     kind, qos = random.choice(("", "", APPLICATION)), random.choice((1, 2))
     folder = "appshares" if kind else "opted"
     group = f"$share/opted/{ROOT}/{folder}/#"
-    replacing = {"changes": ((group, qos),), "between_changes": (0.3, 5.0), "has_options": True}
+    replacing = {"changes": ((group, 1), (group, 2)), "between_changes": (0.3, 5.0), "has_options": True}
     rejoining = _rejoining(group, qos) | _perhaps_slow(random) | {"has_options": True}
     publisher = _publisher(random, "opted", retained=0.5)
     return [
@@ -352,6 +353,24 @@ def lost_acknowledgements(random):
     return [
         _publisher(random, "fading", plan=HastyPublisherPlan, pace=1.0),
         *(_subscriber(random, name, f"{ROOT}/fading/#", 2, FadingPlan, **brief) for name in names),
+    ]
+
+
+@feature
+def changed_resends(random):
+    """They unsubscribe or change their QoS while messages are unacknowledged, and must get those again unchanged."""
+    filter = f"{ROOT}/fickle/#"
+    fields = {
+        "online": (0.5, 2.0),
+        "offline": (0.0, 0.5),
+        "changes": tuple(product([filter], (None, None, None, 0, 1, 2))),
+    }
+    return [
+        _publisher(random, "fickle", plan=HastyPublisherPlan, pace=1.0, retained=0.3),
+        *(
+            _subscriber(random, f"{kind}fickle", filter, random.choice((1, 2)), FicklePlan, **fields)
+            for kind in ("device-", APPLICATION)
+        ),
     ]
 
 
@@ -456,10 +475,15 @@ def presence(_random):
 
 @feature
 def forgotten_acknowledgements(random):
+    """With `wrapping_ids`, a later message needs the forgotten one's packet id. One at QoS 2 cannot take another."""
     names, filter = ("device-forgetful", f"{APPLICATION}forgetful"), f"{ROOT}/forgotten/#"
+    levels = random.sample((1, 2), 2)
     return [
         _publisher(random, "forgotten"),
-        *(_subscriber(random, name, filter, 1, ForgetfulPlan) for name in names),
+        *(
+            _subscriber(random, name, filter, qos, ForgetfulPlan)
+            for name, qos in zip(names, levels, strict=True)
+        ),
     ]
 
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from edge.client import ConnectionLostError
 from edge.mqtt.protocol import PacketType
 from sluicemq.formats.topics import matches
+from tests.chaos.history import NEVER
 from tests.chaos.plan import PublisherPlan, SubscriberPlan
 from tests.chaos.traffic import Publisher, Subscriber
 from tests.simulation.omissions import omit_packets
@@ -17,7 +18,9 @@ _IN_TRANSIT = (0.0, 0.002, 0.01, 0.03)
 """Seconds after which a message can be anywhere between its publisher and its subscriber."""
 _LAST_MOMENT = 0.3
 """Seconds in which a QoS 2 delivery gets as far as its client lets it."""
-_LOST_TOGETHER = ({PacketType.PUBCOMP}, {PacketType.PUBACK, PacketType.PUBREC, PacketType.PUBCOMP})
+_UNTIL_ANSWERED = 1.5
+"""Seconds for which a client that is about to leave waits for its SUBACKs and UNSUBACKs."""
+_ACKNOWLEDGEMENTS = {PacketType.PUBACK, PacketType.PUBREC, PacketType.PUBCOMP}
 _publishers = []
 """An interpreter runs one seed."""
 
@@ -123,13 +126,38 @@ class FadingPlan(SubscriberPlan):
 
 
 class Fading(Subscriber):
+    _lost_together = ({PacketType.PUBCOMP}, _ACKNOWLEDGEMENTS)
+
     async def _await_turn(self, client):
         if self._context.is_roaming:
-            lost = self._choice.choice(_LOST_TOGETHER)
+            lost = self._choice.choice(self._lost_together)
             omit_packets(client, lambda frame: frame[0] >> 4 in lost)
             self._record("loses its last acknowledgements")
             _prompt(self.plan.filter)
             await asyncio.sleep(_LAST_MOMENT)
+
+
+@dataclass(frozen=True)
+class FicklePlan(FadingPlan):
+    """It makes one of its changes while those messages are unacknowledged, and undoes it on its next connection."""
+
+
+class Fickle(Fading):
+    _lost_together = (_ACKNOWLEDGEMENTS,)
+
+    async def _work(self, client):
+        with suppress(ConnectionLostError):
+            await self._change(client, self.plan.filter, self.plan.qos)
+
+    async def _await_turn(self, client):
+        await super()._await_turn(client)
+        if self._context.is_roaming and self._session.changes[-1].acknowledged_at < NEVER:
+            with suppress(ConnectionLostError, TimeoutError):
+                async with asyncio.timeout(_UNTIL_ANSWERED):
+                    if self._choice.random() < 0.5:  # Its retained copies then stay unacknowledged too.
+                        await self._change(client, self.plan.filter, self.plan.qos)
+                        await asyncio.sleep(_LAST_MOMENT)
+                    await self._change(client, *self._choice.choice(self.plan.changes))
 
 
 HASTY_CLIENTS = {
@@ -139,4 +167,5 @@ HASTY_CLIENTS = {
     RacingPlan: Racing,
     WaveringPlan: Wavering,
     FadingPlan: Fading,
+    FicklePlan: Fickle,
 }

@@ -21,6 +21,7 @@ from tests.chaos.verdict.options import check_options
 from tests.chaos.verdict.order import check_order
 from tests.chaos.verdict.presence import check_presence
 from tests.chaos.verdict.receivers import Evidence
+from tests.chaos.verdict.resends import check_resends
 from tests.chaos.verdict.retained import check_retained
 from tests.chaos.verdict.shares import check_shares
 from tests.chaos.verdict.waits import check_waits
@@ -33,6 +34,7 @@ _CHECKS = (
     check_deliveries,
     check_options,
     check_losses,
+    check_resends,
     check_duplicates,
     check_order,
     check_initial_messages,
