@@ -63,6 +63,7 @@ class StoredPosition:
         is_first_attempt = self._is_new
         self._is_new = False
         file = folder / f"{name}.json"  # where releases up to 0.6.0 kept the same JSON
+        stored: Position | None
         if file.exists():
             stored = _decode(file.read_bytes(), f"{file} is damaged: restore it, or delete it")
         else:
