@@ -62,7 +62,7 @@ def retention_effects(names: KafkaTopics, changes: Iterable[Difference]) -> list
     return [
         f"Kafka will keep messages for {exact_duration(int(change.wanted) / 1_000)}. What a topic no longer has"
         " cannot be replayed, and is lost to APPLICATIONs, integrations and sinks that have not read it."
-        " The queues of DEVICEs stay in the session store."
+        " The session store keeps up to 10,000 messages of each DEVICE's queue for longer."
         for change in changes
         if (change.topic, change.setting) == (names.publishes, RETENTION) and change.wanted.isdecimal()
     ]

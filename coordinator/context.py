@@ -9,6 +9,7 @@ from functools import partial
 from coordinator.config import CoordinatorConfig
 from coordinator.logs import Logs
 from coordinator.services import Services
+from coordinator.sessions.leases import Leases
 from sluicemq.contracts.kafka_topics import parse_topic_properties
 from sluicemq.contracts.link.port import Log
 from sluicemq.contracts.ordering import RULES_KEY_PREFIX, TopicPartitioner
@@ -75,6 +76,8 @@ class CoordinatorContext:
         self.round_trip = round_trip(self.kafka)
         self.reader = SharedReader(self.kafka, "state", STATE_SETTINGS)
         """For every log but those of messages."""
+        self.leases = Leases(self.reader, self.topics.edges, partitions[self.topics.edges])
+        """The sessions' service starts and stops it."""
         self.topic_cache = TopicCache(self.kafka)
         self._loop = asyncio.get_running_loop()
         if on_fatal is not None:

@@ -62,9 +62,8 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
     parser.add_argument(
         "--limit",
         type=int,
-        default=DEFAULT_LIMITS.messages,
         metavar="N",
-        help="maximum queued messages per client; the oldest are dropped first",
+        help="keep only a client's newest N messages; by default it gets all within their time to live",
     )
     parser.add_argument(
         "--ttl-seconds",
@@ -76,7 +75,9 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
     given = parse_configured(parser, arguments, "sink")
     if not given.store:
         parser.error("no store configured: pass --store or set SLUICEMQ_STORE")
-    check_positive(parser, given, "limit", "ttl_seconds", "interval_ms")
+    check_positive(parser, given, "ttl_seconds", "interval_ms")
+    if given.limit is not None:
+        check_positive(parser, given, "limit")
     topics = named_topics(parser, given)
     store = StoreSettings(given.store, topics.prefix, Limits(given.limit, given.ttl_seconds))
     telemetry = parsed_telemetry(parser, given)

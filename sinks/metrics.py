@@ -62,7 +62,7 @@ class SinkCollector(Collector):
             labels=["sink", "reason"],
         )
         for sink, (supervisor, _) in self._sinks.items():
-            expired.add_metric([sink, "ttl"], supervisor.progress.past_ttl)
+            expired.add_metric([sink, "ttl"], supervisor.progress.total.past_ttl)
             expired.add_metric([sink, "message_expiry"], supervisor.progress.total.expired)
         yield expired
         lag = GaugeMetricFamily(

@@ -47,6 +47,8 @@ class Counters:
     """Store commands or statements, including two per partition and batch to read and write the position."""
     discarded: int = 0
     """Unacknowledged messages of sessions that have ended."""
+    past_ttl: int = 0
+    """Queued messages that were given up for their age."""
 
     def add(self, other: Counters) -> None:
         """Add `other` in place."""

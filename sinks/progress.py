@@ -23,8 +23,6 @@ class Progress:
     clock: Callable[[], float] = time.monotonic
     total: Counters = field(default_factory=Counters)
     """Since the start."""
-    past_ttl: int = 0
-    """Queued messages deleted for their age, since the start."""
     deleted_unread: int = 0
     """Offsets that Kafka's retention deleted before they were stored, since the start."""
     batches: int = 0
@@ -64,7 +62,7 @@ class Progress:
         return {
             "queue_limit": total.dropped,
             "session_ended": total.discarded,
-            "ttl": self.past_ttl,
+            "ttl": total.past_ttl,
             "message_expiry": total.expired,
             "retention": self.deleted_unread,
         }

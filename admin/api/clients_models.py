@@ -117,6 +117,7 @@ class DeviceMessagesModel(BaseModel):
 
     kind: Literal["device"] = "device"
     stored: int | None
+    """Unacknowledged messages, including those of a long queue that only the log has."""
     released: int | None
     """QoS 2 messages that the client has received but not completed."""
     behind: int | None

@@ -8,12 +8,16 @@ from itertools import groupby
 from operator import attrgetter, itemgetter
 
 import msgspec
+from pyroaring import BitMap64
 
 from admin.backup.entries import Headers
 from admin.backup.logs import Logs
 from admin.errors import AdminError
+from coordinator.forwarding import searches
 from coordinator.forwarding.backlogs import stored_or_logged
+from coordinator.forwarding.ranges import OffsetRangeReader
 from sluicemq.contracts import persisted_record
+from sluicemq.contracts.overflow import Overflow
 from sluicemq.contracts.partitioner import partition_of
 from sluicemq.contracts.persisted_log import (
     ClearedMessages,
@@ -21,7 +25,6 @@ from sluicemq.contracts.persisted_log import (
     Position,
     has_offset,
     is_shared,
-    unfinished_in,
 )
 from sluicemq.contracts.persisted_record import Event, EventKind, Message, memory_of
 from sluicemq.contracts.shared_record import is_group
@@ -74,10 +77,8 @@ class PersistedQueues:
         wanted = range(cleared, self._stored_to[self._partition(key)])
 
         def records() -> Iterator[tuple[int, bytes, Headers]]:
-            shared = stored.trimmed
-            trimmed = self._trimmed(
-                key, range(max(shared.start, wanted.start), min(shared.stop, wanted.stop))
-            )
+            overflow = stored.overflow
+            trimmed = self._owed(key, overflow) if overflow and overflow.last >= cleared else ()
             older = merge(
                 ((message.offset, message.value, list(message.headers)) for message in trimmed),
                 self._stored(key, stored),
@@ -97,27 +98,23 @@ class PersistedQueues:
 
         return messages(), received
 
-    def _trimmed(self, key: str, offsets: range) -> Iterator[Message]:
-        """A member's unfinished shared messages at offsets that the store's limit has trimmed, cleared or not."""
-        if not offsets:
-            return
-        topic = self._logs.topics.persisted
+    def _owed(self, key: str, overflow: Overflow) -> Iterator[Message]:
+        """The unfinished messages that the store has trimmed and that are still owed, cleared or not."""
         partition = self._partition(key)
         position = self._positions[partition]
-
-        def records(end: int) -> Iterator[Message | Event]:
-            found = self._logs.queue_records(topic, partition, offsets.start, end)
-            own = (record for record in found if record.client_id == key)
-            return (
-                record
-                for record in own
+        ranges = OffsetRangeReader(self._logs.kafka, self._logs.topics.persisted)
+        search = searches.RunningSearch(searches.owed(key, overflow, position.next_offset if position else 0))
+        while not search.is_done:
+            _, offsets, take = search.scan
+            records = ranges.follow(partition, key, offsets.start, offsets.stop)
+            any(
+                take(record)
+                for record in records
                 if isinstance(record, Message) or record.kind is not EventKind.CLEARED
             )
-
-        wanted = unfinished_in(
-            records(max(position.next_offset if position else 0, offsets.stop)), offsets, is_shared
-        )
-        yield from _messages_at(wanted, records(offsets.stop))
+            search.skip_to(offsets.stop)
+        if owed := search.result:
+            yield from _messages_at(owed, ranges.follow(partition, key, owed.min(), owed.max() + 1))
 
     def take_ended(self, key: str) -> Iterator[Message]:
         """The messages of a session that has ended. The client's next session does not get them."""
@@ -247,15 +244,15 @@ class PersistedQueues:
         return batch.position
 
 
-def _cleared_in(records: Iterable[Message | Event], offsets: range) -> Sequence[int]:
+def _cleared_in(records: Iterable[Message | Event], offsets: range) -> BitMap64:
     found = ClearedMessages(offsets, is_shared)
     any(map(found.take, records))
     return found.offsets
 
 
-def _messages_at(offsets: Sequence[int], records: Iterable[Message | Event]) -> Iterator[Message]:
+def _messages_at(offsets: BitMap64, records: Iterable[Message | Event]) -> Iterator[Message]:
     messages = (record for record in records if isinstance(record, Message))
-    return (message for message in messages if has_offset(offsets, message.offset))
+    return (message for message in messages if message.offset in offsets)
 
 
 def _decoded(key: str, records: Iterable[tuple[int, bytes, Headers]]) -> Iterator[Message]:

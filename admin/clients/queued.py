@@ -19,7 +19,7 @@ class DeviceMessages:
     """A DEVICE's queued messages."""
 
     stored: int | None
-    """Unacknowledged messages in the store; None if unknown."""
+    """Unacknowledged messages that the store has, or knows to be in the log; None if unknown."""
     released: int | None
     """QoS 2 messages that the client has received but not completed."""
     behind: int | None

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 
+from bench.benches.backlog import measure_backlog
 from bench.benches.backup import measure_backup
 from bench.benches.delivered import measure_delivered, measure_delivered_edges, measure_delivered_fan_in
 from bench.benches.delivered_everyday import measure_delivered_everyday
@@ -33,6 +34,7 @@ ON_DELIVERY_STACK: dict[str, Callable[[Environment], Result]] = {
     "delivered-edges": measure_delivered_edges,
     "fsync": measure_fsync,
     "integrations": measure_integrations,
+    "backlog": measure_backlog,
 }
 """The benches that share `Environment.delivery_stack`. Each warms it up for the next."""
 

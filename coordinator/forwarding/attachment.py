@@ -20,6 +20,7 @@ from coordinator.forwarding.deferred import Deferred, Entry, ListQueue
 from sluicemq.contracts.client_offsets import advance_offsets
 from sluicemq.contracts.link.forwarding import Attach, BacklogSummary, Credit, Delivery
 from sluicemq.contracts.link.pages import PageWriter
+from sluicemq.contracts.persisted_log import offsets_within
 from sluicemq.contracts.persisted_record import Event, EventKind, Message, memory_of
 from sluicemq.contracts.read_ahead import RESERVED_BYTES, ReadAheadBudget, SharedParts
 from sluicemq.contracts.wall_clock import epoch_ms
@@ -153,18 +154,15 @@ class Attachment:
         self._take_held()
         self._held = None if self._is_following else []
 
-    def loaded(self, backlog: Backlog, end: int, trimmed: Iterable[int] = ()) -> None:
-        """Take the backlog as of offset `end`, which may be ahead of the live records.
-
-        `trimmed` has the offsets of further messages of the backlog, which only the log has.
-        """
+    def loaded(self, backlog: Backlog, end: int) -> None:
+        """Take the backlog as of offset `end`, which may be ahead of the live records."""
         if self.is_resumed:  # the store may have trimmed later messages
             self._take_held()
         else:
             self.backlog_end = end
             self._deduplication = dict(backlog.deduplication)
         wanted = range(max(self.next_offset, self._cleared), self.backlog_end)
-        offsets = BitMap64([at for at in (*backlog.offsets, *trimmed) if at in wanted])
+        offsets = offsets_within(backlog.offsets, wanted)
         self._unread = offsets
         self._summary = BacklogSummary(
             last_offset=offsets.max() if offsets else -1,
@@ -343,7 +341,8 @@ class Attachment:
         # PUBLISH again.
         if event.kind is EventKind.CLEARED:
             self._cleared = max(self._cleared, event.offset)
-            self._discard([at for at in (*self._queue, *self._unread) if at < event.offset])
+            self._unread.remove_range(0, event.offset)
+            self._discard([at for at in self._queue if at < event.offset])
             return True
         return event.kind is EventKind.ACKED and self._discard(event.offsets)
 

@@ -7,9 +7,12 @@ from functools import partial
 from itertools import groupby
 from typing import NamedTuple
 
+from pyroaring import BitMap64
+
 from coordinator.forwarding import searches
 from coordinator.forwarding.backlog import Backlog, Room, decode_stored
 from coordinator.forwarding.ranges import OffsetRangeReader
+from coordinator.forwarding.searches import RunningSearch
 from sluicemq.contracts.overflow import Overflow
 from sluicemq.contracts.partitioner import partition_of
 from sluicemq.contracts.persisted_log import has_offset, is_shared
@@ -31,7 +34,7 @@ class Queue(NamedTuple):
     shared: Sequence[int]
     """In a member's queue, those of them that come from a share group."""
     overflow: Overflow | None = None
-    """What the store's limit has trimmed. The log may still have it."""
+    """What the store has trimmed. The log may still have it."""
 
 
 class Backlogs:
@@ -82,15 +85,19 @@ class Backlogs:
 
     def trimmed_shares(self, key: str, overflow: Overflow) -> Sequence[int]:
         """The offsets of the unfinished shared messages in a member's overflow."""
-        return self._search(key, partial(searches.unfinished, key, overflow.shared, is_shared))
+        return self._search(key, partial(searches.unfinished, key, overflow.shared, is_wanted=is_shared))
 
     def cleared_shares(self, key: str, offsets: range) -> Sequence[int]:
         """Those of the unfinished shared messages that the end of a member's session has cleared."""
         return self._search(key, partial(searches.cleared, key, offsets))
 
-    def unsettled(self, key: str, overflow: Overflow) -> Sequence[int]:
-        """Those of an overflow's messages that have not been given up."""
-        return self._search(key, partial(searches.unsettled, key, overflow))
+    def search_unsettled(self, key: str, overflow: Overflow) -> RunningSearch[BitMap64]:
+        """Begin to search for those of an overflow's messages that have not been given up."""
+        return RunningSearch(searches.unsettled(key, overflow, self._ranges.end(self._partition(key))))
+
+    def advance(self, search: RunningSearch[BitMap64]) -> None:
+        """Read the next slice of the log for a search that is not done."""
+        self._ranges.advance(self._partition(search.scan.key), [search], search.scan.offsets.start)
 
     def cancel(self) -> None:
         """Make the current read and all later ones fail."""
@@ -100,10 +107,11 @@ class Backlogs:
         """Disconnect. No read may be in progress."""
         self._ranges.stop()
 
-    def _search(self, key: str, up_to: Callable[[int], searches.Search[Sequence[int]]]) -> Sequence[int]:
-        partition = self._partition(key)
-        [offsets] = self._ranges.search(partition, [up_to(self._ranges.end(partition))])
-        return offsets
+    def _search(self, key: str, up_to: Callable[[int], searches.Search[BitMap64]]) -> Sequence[int]:
+        search = RunningSearch(up_to(self._ranges.end(self._partition(key))))
+        while not search.is_done:
+            self.advance(search)
+        return array("q", search.result)
 
     def _partition(self, key: str) -> int:
         return partition_of(encode_key(key), self._partitions)

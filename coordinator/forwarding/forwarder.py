@@ -5,6 +5,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import NamedTuple
 
 from coordinator.context import CoordinatorContext
@@ -14,6 +15,7 @@ from coordinator.forwarding.cursor import PersistedLogCursor
 from coordinator.forwarding.outlets import Outlets
 from coordinator.forwarding.partition import ForwardedPartition
 from coordinator.forwarding.ranges import OffsetRangeReader
+from coordinator.forwarding.uplink_barrier import UplinkBarrier
 from coordinator.subscriptions.groups import ShareGroups
 from sluicemq.contracts.attachment_record import StreamUpdate
 from sluicemq.contracts.persisted_log import Position
@@ -22,10 +24,12 @@ from sluicemq.formats.headers import Headers
 from sluicemq.kafka_config.errors import OffsetsRewoundError
 from sluicemq.kafka_io import KafkaException, Message, TopicPartition
 from sluicemq.kafka_io.batches import Batch, offset_of
+from sluicemq.kafka_io.offsets import Offsets
 from sluicemq.kafka_io.reader import Change, LogReader
 from sluicemq.stores.port import Store
 
 _TICK = 0.5  # seconds between checks of the streams' timers
+_UPLINK_ENDS = 1.0  # seconds for one attempt to get them, which holds a thread of the event loop's pool
 _STEP_CLIENTS = 500  # a few milliseconds
 _SETTINGS = {"fetch.wait.max.ms": 300}  # a new partition waits for the fetch in flight
 
@@ -65,6 +69,8 @@ class Forwarder:
         self._pause = context.config.batch_delay
         self._loop = asyncio.get_running_loop()
         self._ranges = OffsetRangeReader(context.kafka, self._topic)
+        offsets = Offsets(context.kafka, committed=False, timeout=_UPLINK_ENDS)
+        self._new_barrier = partial(UplinkBarrier, context.leases, offsets, context.topics)
         self._reader = LogReader(
             context.kafka, self._topic, self._take, loop=self._loop, with_ends=True, overrides=_SETTINGS
         )
@@ -127,6 +133,7 @@ class Forwarder:
             tenure.end,
             append,
             self._budget,
+            self._new_barrier(),
             self._pause,
             self._groups.has_receiver,
         )

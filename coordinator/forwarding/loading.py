@@ -8,6 +8,8 @@ last connection acknowledged 85, and offset 98 is a new message. The loader firs
 100, because all acknowledgements of earlier connections precede that. It then reads the store together with its
 position, 90, and applies pump's records from 90 to 100 itself. The backlog is message 98 alone. Without the log's part,
 98 would be lost and 85 repeated, which QoS 2 forbids.
+
+What the store has trimmed from a long queue is older than all of that. A search of the log finds it (`searches`).
 """
 
 import asyncio
@@ -16,6 +18,8 @@ from functools import partial
 from itertools import islice
 from typing import NamedTuple
 
+from pyroaring import BitMap64
+
 from coordinator.forwarding import searches
 from coordinator.forwarding.attachment import Attachment
 from coordinator.forwarding.backlog import Backlog, Room
@@ -23,8 +27,9 @@ from coordinator.forwarding.backlogs import complete_from_log
 from coordinator.forwarding.cursor import PersistedLogCursor, Tail
 from coordinator.forwarding.overflows import Overflows
 from coordinator.forwarding.ranges import OffsetRangeReader
+from coordinator.forwarding.search_turns import SearchTurns
 from sluicemq.contracts.overflow import Overflow
-from sluicemq.contracts.persisted_log import has_offset, is_shared
+from sluicemq.contracts.persisted_log import is_shared
 from sluicemq.contracts.persisted_record import Message
 from sluicemq.formats.headers import QOS
 from sluicemq.kafka_io import KafkaException
@@ -55,6 +60,17 @@ class _Loaded(NamedTuple):
     """Whether the store may have trimmed the queue since its client connected."""
 
 
+class _Trimmed(NamedTuple):
+    """What a search has found in an overflow."""
+
+    logged: BitMap64
+    """The messages to deliver although a limit has trimmed them."""
+    sent: Sequence[int] | BitMap64
+    """Those that earlier connections may have sent."""
+    unsettled: BitMap64
+    """The newest ones, or all that are owed. They go back into the queue."""
+
+
 class BacklogLoader:
     """For one partition. Clients that attach together share one read of the log, and one page of first messages."""
 
@@ -63,12 +79,14 @@ class BacklogLoader:
         cursor: PersistedLogCursor,
         store: Store,
         ranges: OffsetRangeReader,
+        turns: SearchTurns,
         loaded: Callable[[Attachment], None],
         overflows: Overflows,
     ) -> None:
         self._cursor = cursor
         self._store = store
         self._ranges = ranges
+        self._turns = turns
         self._loaded = loaded
         self._overflows = overflows
         self._batches: RetriedBatches[Attachment] = RetriedBatches(
@@ -77,13 +95,6 @@ class BacklogLoader:
             (StoreUnavailableError, KafkaException),
             "the backlogs of %d clients",
             _BATCH,
-        )
-        self._slow: RetriedBatches[_Loaded] = RetriedBatches(
-            self._search_log,
-            lambda search: not search.attachment.is_closed,
-            (KafkaException,),
-            "the trimmed messages of %d clients",
-            searches.MOST_TOGETHER,
         )
 
     def load(self, attachment: Attachment) -> None:
@@ -95,7 +106,6 @@ class BacklogLoader:
     def stop(self) -> None:
         """Cancel all loads."""
         self._batches.stop()
-        self._slow.stop()
 
     async def _load(self, attachments: list[Attachment]) -> None:
         loop = asyncio.get_running_loop()
@@ -121,7 +131,7 @@ class BacklogLoader:
                 continue
             own, backlog, _ = reads[attachment.client_id]
             own_end = max(end, own.position.next_offset if own.position else 0)
-            if own.overflow is None:
+            if own.overflow is None or backlog.is_cleared:
                 attachment.loaded(backlog, own_end)
                 self._loaded(attachment)
                 continue
@@ -129,41 +139,31 @@ class BacklogLoader:
                 (own.overflow.last, *(message.offset for message in own.messages[-1:]), *own.unread[-1:])
             )
             is_late = own.overflow.unsettled > 0 and newest >= (attachment.connected_from or 0)
-            loaded = _Loaded(attachment, backlog, own_end, own.overflow, is_late)
-            if is_late or own.trimmed or attachment.most_unknown or attachment.is_resumed:
-                self._slow.add(loaded)
-            else:
-                self._finish(loaded, (), attachment.sent)
+            self._search(_Loaded(attachment, backlog, own_end, own.overflow, is_late))
 
-    async def _search_log(self, batch: list[_Loaded]) -> None:
-        results = await self._ranges.search_aside(self._cursor.partition, list(map(_search_overflow, batch)))
-        for loaded, (logged, sent, unsettled) in zip(batch, results, strict=True):
-            if not loaded.attachment.is_closed:
-                self._finish(loaded, logged, sent, unsettled)
+    def _search(self, loaded: _Loaded) -> None:
+        finish = partial(self._finish, loaded)
+        self._turns.add(_search_overflow(loaded), finish, lambda: not loaded.attachment.is_closed)
 
-    def _finish(
-        self, loaded: _Loaded, logged: Sequence[int], sent: Sequence[int], unsettled: Sequence[int] = ()
-    ) -> None:
-        """Load a queue that the store has trimmed.
-
-        Args:
-            loaded: The queue.
-            logged: The trimmed messages to deliver.
-            sent: Those that earlier connections may have sent.
-            unsettled: The newest trimmed messages, which a late load puts back into the queue.
-        """
+    def _finish(self, loaded: _Loaded, found: _Trimmed) -> None:
+        """Load a queue that the store has trimmed."""
         attachment, backlog, end, overflow, _ = loaded
-        backlog.offsets.update(unsettled)
+        logged, sent, unsettled = found
+        backlog.offsets |= unsettled
         if not attachment.is_resumed:  # or it has got, or will get, a part of the overflow from the log
             # The client may wait for their PUBREL, and until then ignores a message with the same packet id (I5).
-            trimmed = (at for at in sent if at in overflow.offsets and not has_offset(logged, at))
+            trimmed = (at for at in sent if at in overflow.offsets and at not in logged)
             lost = (at for at in trimmed if at not in backlog.offsets and at not in backlog.received)
             released = list(islice(lost, attachment.most_unknown or None))
             backlog.received.update(released)
             first = min(overflow.last + 1, next(iter(backlog.offsets), end))
-            dropped = None if logged or unsettled else overflow
-            self._overflows.loaded(attachment.client_id, first, dropped, released)
-        attachment.loaded(backlog, end, logged)
+            if overflow.owed_from is not None:  # so that the next search starts later
+                mark = overflow.mark_below(next(iter(unsettled), end), len(unsettled))
+            else:
+                mark = None if logged or unsettled else overflow.mark
+            self._overflows.loaded(attachment.client_id, first, mark, released)
+        backlog.offsets |= logged
+        attachment.loaded(backlog, end)
         self._loaded(attachment)
 
     async def _read_store(self, recent: _Tails, end: int) -> dict[str, _Read]:
@@ -196,22 +196,24 @@ class BacklogLoader:
         return reads
 
 
-def _search_overflow(loaded: _Loaded) -> searches.Search[tuple[Sequence[int], Sequence[int], Sequence[int]]]:
-    """Finds the further arguments of `BacklogLoader._finish`."""
+def _search_overflow(loaded: _Loaded) -> searches.Search[_Trimmed]:
     attachment, _, end, overflow, is_late = loaded
     find = partial(searches.unfinished, attachment.client_id, end=end)
-    logged: Sequence[int] = ()
-    unsettled: Sequence[int] = ()
     if attachment.is_resumed:  # it is owed whatever the store has trimmed since it connected
-        owed = range(overflow.first, min(overflow.last + 1, attachment.backlog_end))
-        if attachment.next_offset < owed.stop:
-            logged = yield from find(owed, lambda _: True)
+        rest = range(
+            max(overflow.first, attachment.next_offset), min(overflow.last + 1, attachment.backlog_end)
+        )
+        return _Trimmed((yield from find(rest)), (), BitMap64())
+    logged = unsettled = BitMap64()
+    given_up = overflow.offsets
+    if overflow.owed_from is None:
+        logged = yield from find(overflow.shared, is_wanted=is_shared)
     else:
-        logged = yield from find(overflow.shared, is_shared)
-    sent = (yield from find(overflow.offsets, _is_qos_2)) if attachment.most_unknown else attachment.sent
-    if is_late and not attachment.is_resumed:
+        given_up = range(overflow.first, overflow.owed_from)
+    sent = (yield from find(given_up, is_wanted=_is_qos_2)) if attachment.most_unknown else attachment.sent
+    if is_late or overflow.owed_from is not None:
         unsettled = yield from searches.unsettled(attachment.client_id, overflow, end)
-    return logged, sent, unsettled
+    return _Trimmed(logged, sent, unsettled)
 
 
 def _is_qos_2(message: Message) -> bool:

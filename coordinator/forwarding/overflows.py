@@ -1,17 +1,21 @@
-"""Tells the sink which of the messages that its limit has trimmed will never be delivered (I23, `contracts.overflow`).
+"""Tells the sink which of the messages that it has trimmed nobody will need any more (I23, `contracts.overflow`).
 
-Only a forwarder knows that: it serves a connected client from the log, whatever the store has trimmed meanwhile.
-A dispatcher does the same for a share group whose member is connected.
+Under a limit, only a forwarder knows that: it serves a connected client from the log, whatever the store has trimmed
+meanwhile. A dispatcher does the same for a share group whose member is connected. Owed messages are given up only once
+the log shows them all finished, because the store's count can be too low.
 """
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
+
+from pyroaring import BitMap64
 
 from coordinator.forwarding import searches
 from coordinator.forwarding.ranges import OffsetRangeReader
+from coordinator.forwarding.search_turns import SearchTurns
 from sluicemq.contracts.overflow import Overflow, OverflowMark
-from sluicemq.contracts.persisted_log import is_shared
 from sluicemq.contracts.persisted_record import EventKind, encode_event, encode_key
 from sluicemq.formats.headers import Headers
 from sluicemq.kafka_config.errors import KafkaIOError
@@ -38,6 +42,7 @@ class Overflows:
         partition: int,
         store: Store,
         ranges: OffsetRangeReader,
+        turns: SearchTurns,
         is_connected: Callable[[str], bool],
         append: Append,
     ) -> None:
@@ -45,12 +50,14 @@ class Overflows:
         self._partition = partition
         self._store = store
         self._ranges = ranges
+        self._turns = turns
         self._is_connected = is_connected
         self._append = append
         self._unclaimed: dict[str, Overflow] = {}
         """As of the last look."""
-        self._with_shares: dict[str, int] = {}
-        """The members that still had shared messages to get, and how many of their trimmed ones were finished then."""
+        self._searching: set[str] = set()
+        self._still_owed: dict[str, int] = {}
+        """The queues in which a search has found owed messages, each with its `Overflow.finished` of that time."""
         self._task: asyncio.Task[None] | None = None
         self._due_at = 0.0
 
@@ -65,19 +72,18 @@ class Overflows:
         if self._task is not None:
             self._task.cancel()
 
-    def loaded(self, client_id: str, first: int, dropped: Overflow | None, released: Sequence[int]) -> None:
-        """A connection begins without the messages of an overflow.
+    def loaded(self, client_id: str, first: int, mark: OverflowMark | None, released: Sequence[int]) -> None:
+        """A connection begins, and needs an overflow's oldest messages no more.
 
         Args:
             client_id: Its client.
             first: The queue has no message below this offset.
-            dropped: The overflow, unless the connection gets some of its messages from the log.
+            mark: Names those messages, if there are any.
             released: The trimmed messages for which it sends only PUBREL.
         """
         self._write(client_id, EventKind.TRIMMED, [first])
-        if dropped is not None or released:
-            mark = _NO_OVERFLOW if dropped is None else dropped.mark
-            self._write(client_id, EventKind.DROPPED, (*mark, len(released)))
+        if mark is not None or released:
+            self._write(client_id, EventKind.DROPPED, (*(mark or _NO_OVERFLOW), len(released)))
         if released:
             self._write(client_id, EventKind.RECEIVED, released)
 
@@ -90,36 +96,34 @@ class Overflows:
             stored = await asyncio.to_thread(self._store.overflows, self._partition)
             earlier = self._unclaimed
             self._unclaimed = {}
-            self._with_shares = {name: count for name, count in self._with_shares.items() if name in stored}
-            due: dict[str, Overflow] = {}
+            self._still_owed = {name: count for name, count in self._still_owed.items() if name in stored}
+            owing: dict[str, Overflow] = {}
             for client_id, overflow in stored.items():
-                if overflow.unsettled and self._is_connected(client_id):
+                if client_id in self._searching or (overflow.may_drop and self._is_connected(client_id)):
                     continue
-                if client_id in earlier:
-                    due[client_id] = earlier[client_id]
-                else:
+                if (due := earlier.get(client_id)) is None:
                     self._unclaimed[client_id] = overflow
-            await self._find_shares(due)
-            for client_id, overflow in due.items():
-                if not (overflow.shared and client_id in self._with_shares):
-                    self._write(client_id, EventKind.DROPPED, overflow.mark)
+                elif not due.owed:
+                    self._give_up(client_id, due)
+                elif self._still_owed.get(client_id) != due.finished:  # or the result would be the same
+                    owing[client_id] = due
+            end = await asyncio.to_thread(self._ranges.end, self._partition) if owing else 0
+            for client_id, overflow in owing.items():
+                self._searching.add(client_id)
+                self._turns.add(
+                    searches.owed(client_id, overflow, end), partial(self._searched, client_id, overflow)
+                )
 
-    async def _find_shares(self, overflows: Mapping[str, Overflow]) -> None:
-        """Update `_with_shares`. The log is read again only after further acknowledgements."""
-        changed = [
-            (client_id, overflow)
-            for client_id, overflow in overflows.items()
-            if overflow.shared and self._with_shares.get(client_id) != overflow.finished
-        ]
-        for start in range(0, len(changed), searches.MOST_TOGETHER):
-            members = changed[start : start + searches.MOST_TOGETHER]
-            end = await asyncio.to_thread(self._ranges.end, self._partition)
-            wanted = [
-                searches.unfinished(name, overflow.shared, is_shared, end) for name, overflow in members
-            ]
-            results = await self._ranges.search_aside(self._partition, wanted)
-            for (client_id, overflow), offsets in zip(members, results, strict=True):
-                if offsets:
-                    self._with_shares[client_id] = overflow.finished
-                else:
-                    self._with_shares.pop(client_id, None)
+    def _searched(self, client_id: str, overflow: Overflow, owed: BitMap64) -> None:
+        self._searching.remove(client_id)
+        if owed:
+            self._still_owed[client_id] = overflow.finished
+        elif overflow.owed_from is not None:  # no exchange is open, so the next connection needs no record
+            self._write(client_id, EventKind.DROPPED, (*overflow.mark, 0))
+        elif not (overflow.may_drop and self._is_connected(client_id)):
+            self._give_up(client_id, overflow)
+
+    def _give_up(self, client_id: str, overflow: Overflow) -> None:
+        if overflow.spared_below is not None:
+            self._write(client_id, EventKind.TRIMMED, [overflow.spared_below])
+        self._write(client_id, EventKind.DROPPED, overflow.mark)

@@ -16,7 +16,9 @@ from coordinator.forwarding.overflows import Append, Overflows
 from coordinator.forwarding.paging import BacklogPager
 from coordinator.forwarding.ranges import OffsetRangeReader
 from coordinator.forwarding.recent_records import Broadcast
+from coordinator.forwarding.search_turns import SearchTurns
 from coordinator.forwarding.stream import Stream
+from coordinator.forwarding.uplink_barrier import UplinkBarrier
 from sluicemq.contracts.attachment_record import StreamUpdate
 from sluicemq.contracts.link.forwarding import Attach, Command, Credit
 from sluicemq.kafka_io import Message as KafkaMessage
@@ -45,6 +47,7 @@ class ForwardedPartition:
         end: int,
         append: Append,
         budget: QueueBudget,
+        uplinks: UplinkBarrier,
         longest_pause: float = 0.0,
         has_receiver: Callable[[str], bool] = lambda _group: False,
     ) -> None:
@@ -62,10 +65,11 @@ class ForwardedPartition:
         self._streams: dict[tuple[str, str], Stream] = {}
         # A client can have several: a late request of a superseded edge must not displace the current one.
         self._clients: dict[str, dict[Attachment, Stream]] = {}
-        self._overflows = Overflows(
-            cursor.partition, store, ranges, lambda key: key in self._clients or has_receiver(key), append
-        )
-        self._loader = BacklogLoader(cursor, store, ranges, self._loaded, self._overflows)
+        turns = self._turns = SearchTurns(cursor.partition, ranges)
+        self._uplinks = uplinks
+        self._has_receiver = has_receiver
+        self._overflows = Overflows(cursor.partition, store, ranges, turns, self._may_be_connected, append)
+        self._loader = BacklogLoader(cursor, store, ranges, turns, self._loaded, self._overflows)
         self._due: set[Stream] = set()
         self._batcher = Batcher(self._flush)
         self._longest_pause = longest_pause
@@ -76,6 +80,8 @@ class ForwardedPartition:
         self._loader.stop()
         self._catch_up.stop()
         self._pager.stop()
+        self._turns.stop()
+        self._uplinks.stop()
         self._overflows.stop()
         for stream in list(self._streams.values()):
             self._close_stream(stream)
@@ -119,13 +125,19 @@ class ForwardedPartition:
 
     def tick(self, now: float) -> None:
         """Settle overflows, end the streams of lost nodes, and probe idle ones."""
+        self._uplinks.tick()
         self._overflows.tick(now)
         for stream in list(self._streams.values()):
             if now - stream.heard_at > STREAM_TIMEOUT:
+                if stream.attachments:
+                    self._uplinks.lost(stream.node)
                 self._close_stream(stream)
             elif stream.needs_probe(self.cursor.position, now):
                 self._due.add(stream)
         self._flush_soon()
+
+    def _may_be_connected(self, key: str) -> bool:
+        return key in self._clients or self._has_receiver(key) or not self._uplinks.is_passed
 
     def _broadcast(self, broadcast: Broadcast, at_ms: int | None) -> None:
         queue = self._lists.append(broadcast, at_ms) if broadcast.clients else None

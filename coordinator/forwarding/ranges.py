@@ -1,14 +1,14 @@
 """Reads of `tbmq.msg.persisted` behind a forwarder's cursor."""
 
-import asyncio
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from itertools import chain
 from threading import Event as Flag
+from typing import Any
 
 from coordinator.forwarding.backlog import Backlog
 from coordinator.forwarding.cursor import decode_record
-from coordinator.forwarding.searches import Scan, Search
+from coordinator.forwarding.searches import RunningSearch
 from sluicemq.contracts.client_offsets import client_offsets
 from sluicemq.contracts.persisted_log import Position, Repeats
 from sluicemq.contracts.persisted_record import LIST_SEPARATOR, Event, Message, encode_key, memory_of
@@ -21,6 +21,7 @@ from sluicemq.kafka_io.ranges import RangeReader
 
 _SCAN_BYTES = 8 << 20  # bounds the memory and the duration of one scan
 _FOLLOWED = 5_000  # records that are decoded before the caller can stop
+_SEARCHED = 50_000  # records in one turn of searches; each turn wastes about one fetch
 
 
 class OffsetRangeReader:
@@ -34,7 +35,8 @@ class OffsetRangeReader:
         self._offsets = Offsets(kafka, committed=False, is_cancelled=self._stopping.is_set)
         self.thread = ThreadPoolExecutor(1, "persisted-ranges")
         """For calls from the event loop."""
-        self._slow_thread = ThreadPoolExecutor(1, "persisted-overflows")
+        self.search_thread = ThreadPoolExecutor(1, "persisted-overflows")
+        """For its searches, so that they hold up no other client's backlog (I10)."""
 
     def end(self, partition: int) -> int:
         """A partition's high watermark; raises `KafkaException`."""
@@ -67,15 +69,19 @@ class OffsetRangeReader:
         wanted = set(clients)
         keys = set(map(encode_key, wanted))
         room = _SCAN_BYTES
+        read = 0
         found: dict[str, list[Message | Event]] = {}
-        for message in self._ranges.records(self._topic, partition, offsets.start, offsets.stop):
-            own = _decode_wanted(message, keys, wanted)
-            for record in own:
-                found.setdefault(record.client_id, []).append(record)
-            limit -= len(own)
-            room -= memory_of(own) if own else len(message.key() or b"") + len(message.value() or b"")
-            if room <= 0 or limit <= 0:
-                return found, offset_of(message) + 1
+        for batch in self._ranges.batches(self._topic, partition, offsets.start, offsets.stop):
+            for own in _decode_wanted(batch, keys, wanted):
+                for record in own:
+                    found.setdefault(record.client_id, []).append(record)
+                limit -= len(own)
+                room -= memory_of(own)
+                if room <= 0 or limit <= 0:
+                    return found, own[0].offset + 1
+            read += sum(map(len, batch))
+            if read >= _SCAN_BYTES:
+                return found, offset_of(batch[-1]) + 1
         return found, offsets.stop
 
     def follow(self, partition: int, key: str, start: int, end: int) -> Iterator[Message | Event]:
@@ -84,51 +90,37 @@ class OffsetRangeReader:
             found, start = self.scan(partition, [key], range(start, end), _FOLLOWED)
             yield from found.get(key, ())
 
-    def search[Result](self, partition: int, searches: Sequence[Search[Result]]) -> list[Result]:
-        """Run searches side by side, so that they share each pass; raises `KafkaException`."""
-        results: dict[int, Result] = {}
-        while len(results) < len(searches):
-            scans = []
-            for index in sorted(range(len(searches)) - results.keys()):
-                try:
-                    scans.append(next(searches[index]))
-                except StopIteration as finished:
-                    results[index] = finished.value
-            self._pass(partition, scans)
-        return [results[index] for index in range(len(searches))]
+    def advance(self, partition: int, searches: Iterable[RunningSearch[Any]], start: int) -> None:
+        """Read one slice from where some searches stand, for all that it reaches.
 
-    async def search_aside[Result](self, partition: int, searches: Sequence[Search[Result]]) -> list[Result]:
-        """The same in a thread of its own, so that a long search holds up no other client's backlog (I10)."""
-        loop = asyncio.get_running_loop()
-        return await loop.run_in_executor(self._slow_thread, self.search, partition, searches)
-
-    def _pass(self, partition: int, scans: list[Scan]) -> None:
-        """Read only the parts of the log that some scan needs, each of them once."""
-        position = 0
-        while scans := [scan for scan in scans if scan.offsets and scan.offsets.stop > position]:
-            position = max(position, min(scan.offsets.start for scan in scans))
-            scans, position = self._feed(partition, scans, position)
-
-    def _feed(self, partition: int, scans: list[Scan], start: int) -> tuple[list[Scan], int]:
-        """Read as far as the scans that include `start` need. Returns the unsatisfied scans, and the offset reached."""
-        waiting: dict[str, list[Scan]] = {}
-        for scan in scans:
-            waiting.setdefault(scan.key, []).append(scan)
+        After a `KafkaException` they can go on from where they are.
+        """
+        waiting: dict[str, list[RunningSearch[Any]]] = {}
+        served = [search for search in searches if search.scan.offsets.start >= start]
+        for search in served:
+            waiting.setdefault(search.scan.key, []).append(search)
         keys = set(map(encode_key, waiting))
-        leading = {scan for scan in scans if start in scan.offsets}
-        end = max(scan.offsets.stop for scan in leading)
-        for message in self._ranges.records(self._topic, partition, start, end):
-            for record in _decode_wanted(message, keys, waiting):
-                own = waiting[record.client_id]
-                for satisfied in [
-                    scan for scan in own if record.offset in scan.offsets and scan.take(record)
-                ]:
-                    own.remove(satisfied)
-                    leading.discard(satisfied)
-            if not leading:
-                end = offset_of(message) + 1
-                break
-        return list(chain.from_iterable(waiting.values())), end
+        leading = {search for search in served if search.scan.offsets.start == start}
+        end = max(search.scan.offsets.stop for search in leading)
+        satisfied = set()
+        reached = start
+        count = size = 0
+        try:
+            for batch in self._ranges.batches(self._topic, partition, start, end):
+                for record in chain.from_iterable(_decode_wanted(batch, keys, waiting)):
+                    for search in waiting[record.client_id]:
+                        scan = search.scan
+                        if record.offset in scan.offsets and search not in satisfied and scan.take(record):
+                            satisfied.add(search)
+                reached = offset_of(batch[-1]) + 1
+                count += len(batch)
+                size += sum(map(len, batch))
+                if leading <= satisfied or count >= _SEARCHED or size >= _SCAN_BYTES:
+                    return
+            reached = end
+        finally:
+            for search in served:
+                search.skip_to(search.scan.offsets.stop if search in satisfied else reached)
 
     def cancel(self) -> None:
         """Make current and later reads raise `KafkaException`; any thread may call it."""
@@ -137,7 +129,7 @@ class OffsetRangeReader:
     def stop(self) -> None:
         """End the threads."""
         self._stopping.set()
-        for thread in (self.thread, self._slow_thread):
+        for thread in (self.thread, self.search_thread):
             thread.shutdown(wait=True, cancel_futures=True)
 
 
@@ -151,12 +143,16 @@ def _is_repeat(repeats: Repeats, message: Message) -> bool:
     )
 
 
-def _decode_wanted(message: KafkaMessage, keys: set[bytes], wanted: Container[str]) -> list[Message | Event]:
-    """The records of the wanted clients. Their `keys` spare decoding those of all others."""
-    key = message.key() or b""
-    if key in keys or (key[:1] == LIST_SEPARATOR and not keys.isdisjoint(key.split(LIST_SEPARATOR))):
-        return [record for record in _decode(message, wanted) if record.client_id in wanted]
-    return []
+def _decode_wanted(
+    batch: list[KafkaMessage], keys: set[bytes], wanted: Container[str]
+) -> Iterator[list[Message | Event]]:
+    """Each record of the wanted clients. Their `keys` spare decoding those of all others."""
+    for key, message in zip(map(KafkaMessage.key, batch), batch, strict=True):
+        is_wanted = key in keys or (key and not key[0] and not keys.isdisjoint(key.split(LIST_SEPARATOR)))
+        if is_wanted and (
+            own := [record for record in _decode(message, wanted) if record.client_id in wanted]
+        ):
+            yield own
 
 
 def _decode(message: KafkaMessage, wanted: Container[str]) -> Sequence[Message | Event]:

@@ -32,6 +32,8 @@ class Leases:
     def __init__(self, reader: SharedReader, topic: str, partitions: int) -> None:
         self._topic = topic
         self._leases: dict[str, _Lease] = {}
+        self._taken_to: dict[str, int] = {}
+        """The intake's position in the uplink of each edge with a lease."""
         self._positions = dict.fromkeys(range(partitions), 0)
         self._changed = threading.Condition()
         self._offsets = Offsets(reader.kafka, committed=False, timeout=_CATCH_UP)
@@ -48,6 +50,10 @@ class Leases:
         """Whether a node holds a lease and has written to its uplink recently."""
         lease = self._leases.get(node)
         return lease is not None and time.monotonic() < lease.responsive_until
+
+    def awaits(self, node: str, offset: int) -> bool:
+        """Whether a node holds a lease, and the record at an offset of its uplink has not taken effect yet."""
+        return self._taken_to.get(node, offset + 1) <= offset
 
     def start(self) -> None:
         """Start reading. Call it in the event loop."""
@@ -91,6 +97,9 @@ class Leases:
         known = self._leases.get(node)
         if not record.lease_ms:
             self._leases.pop(node, None)
-        elif known is None or (known.incarnation, known.sequence) != (record.boot, record.sequence):
+            self._taken_to.pop(node, None)
+            return
+        self._taken_to[node] = record.next_offset
+        if known is None or (known.incarnation, known.sequence) != (record.boot, record.sequence):
             until = time.monotonic() + self._round_trip.limit(record.lease_ms / 1_000 * _UNRESPONSIVE, 8)
             self._leases[node] = _Lease(record.boot, record.sequence, until)

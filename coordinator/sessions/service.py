@@ -10,7 +10,6 @@ from coordinator.context import CoordinatorContext
 from coordinator.forwarding.service import ForwardingService
 from coordinator.publishing.service import PublishingService
 from coordinator.sessions.fences import Fences
-from coordinator.sessions.leases import Leases
 from coordinator.sessions.liveness import Liveness
 from coordinator.sessions.node_id import await_sole_use, check_not_leased
 from coordinator.sessions.owner import Owner
@@ -48,7 +47,7 @@ class SessionsService:
         self._context = context
         self._group = sessions_group(topics.prefix)
         self._stopping = threading.Event()
-        self._leases = Leases(context.reader, topics.edges, context.partitions[topics.edges])
+        self._leases = context.leases
         self._describer = GroupDescriber(kafka, self._group, topics.session_requests)
         self.liveness = Liveness(self._describer, self._leases, context.me)
         self._backlogs = forwarding.open_backlogs()

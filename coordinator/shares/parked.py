@@ -4,7 +4,7 @@ A member returns to a group that has parked messages. Until it has them all, the
 them, to keep the order. A read alone would never catch up with those, so the dispatcher also remembers what it parks
 meanwhile. The group is served directly again once both are used up.
 
-A queue is a list of offsets. The store's limit can trim their messages, which then come from the log.
+A queue is a list of offsets. The store can trim their messages, which then come from the log.
 """
 
 from array import array
@@ -15,28 +15,31 @@ from itertools import islice, takewhile
 from pyroaring import BitMap64
 
 from coordinator.forwarding.backlogs import Backlogs
+from coordinator.forwarding.searches import RunningSearch
 from coordinator.shares.dispatch import SharedMessage
-from sluicemq.contracts.overflow import Overflow
 from sluicemq.contracts.persisted_record import MESSAGE_BYTES, Message
 
 PORTION, PORTION_BYTES = 4_000, 4 << 20
 """Of one read, and so of one transaction. It has more messages than a batch can park meanwhile."""
+_LOGGED_SPAN = (
+    100_000  # offsets that one read of trimmed messages covers, so that other groups get their turns
+)
 REMEMBERED_BYTES = 4 << 20
 """Of one partition's newly parked messages. Of further ones it keeps only the offsets."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Read:
-    """A queue's next step: its listing, then the search of its overflow if it has one, and then each portion."""
+    """A queue's next step: its listing, then each slice of a search if it has an overflow, and then each portion."""
 
     queue: ParkedQueue
-    overflow: Overflow | None = None
+    search: RunningSearch[BitMap64] | None = None
     offsets: Sequence[int] = ()
 
     @property
     def needs_listing(self) -> bool:
         """Whether it is the first."""
-        return self.overflow is None and not self.offsets
+        return self.search is None and not self.offsets
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,8 +51,10 @@ class Found:
     messages: Sequence[Message] = ()
     gone: Sequence[int] = ()
     """The offsets that neither the store nor the log has. The sink counts those."""
-    overflow: Overflow | None = None
-    """It has to be searched before any message is given, because it has the oldest."""
+    search: RunningSearch[BitMap64] | None = None
+    """That of its overflow. It has to end before any message is given, because it finds the oldest."""
+    is_limited: bool = False
+    """Whether a limit has made that overflow."""
 
 
 @dataclass(eq=False)
@@ -62,7 +67,8 @@ class ParkedQueue:
     _offsets: BitMap64 = field(default_factory=BitMap64)
     _trimmed: BitMap64 = field(default_factory=BitMap64)
     _messages: dict[int, SharedMessage] = field(default_factory=dict)
-    _overflow: Overflow | None = None
+    _search: RunningSearch[BitMap64] | None = None
+    _is_limited: bool = False
     size: int = 0
     """Of the messages in memory, in bytes."""
 
@@ -71,8 +77,8 @@ class ParkedQueue:
 
     @property
     def stored(self) -> int:
-        """How many of its messages the store's limit had not trimmed."""
-        return len(self._offsets - self._trimmed)
+        """How many of its messages no limit had trimmed. The sink counts the others if they are lost."""
+        return len(self._offsets - self._trimmed if self._is_limited else self._offsets)
 
     def add(self, offset: int, message: SharedMessage | None) -> None:
         """Add a parked message, or only its offset."""
@@ -88,8 +94,10 @@ class ParkedQueue:
             return None
         self.is_reading = True
         if not self.is_listed:
-            return Read(self, self._overflow)
+            return Read(self, self._search)
         unread = takewhile(lambda offset: offset not in self._messages, self._offsets)
+        if (first := self._offsets.min()) in self._trimmed:
+            unread = takewhile(lambda offset: offset < first + _LOGGED_SPAN, unread)
         return Read(self, offsets=array("q", islice(unread, PORTION)))
 
     def take(self, read: Read, found: Found | None) -> None:
@@ -97,13 +105,14 @@ class ParkedQueue:
         self.is_reading = False
         if found is None:
             return
-        self._overflow = found.overflow
-        self.is_listed = found.overflow is None
-        offsets = BitMap64(iter(found.offsets))  # It would take an array's bytes as they are.
-        self._offsets |= offsets
+        self._is_limited |= found.is_limited
+        search = self._search = found.search or read.search
+        self.is_listed = search is None or search.is_done
+        if search is not None and search.is_done:
+            self._trimmed = search.result
+            self._offsets |= self._trimmed
+        self._offsets |= BitMap64(iter(found.offsets))  # It would take an array's bytes as they are.
         self._offsets -= BitMap64(found.gone)
-        if read.overflow is not None:
-            self._trimmed = offsets
         for message in found.messages:
             self.add(message.offset, SharedMessage(self.group, 2, message.value, message.headers))
 
@@ -133,8 +142,10 @@ def list_queues(backlogs: Backlogs, reads: list[Read]) -> Iterator[tuple[Read, F
     """Answer some first reads in one pass. Blocks, and raises as `Backlogs.read_some` does."""
     by_group = {read.queue.group: read for read in reads}
     for group, queue in backlogs.read_some(list(by_group)).items():
-        if queue.overflow is not None and queue.overflow.unsettled:
-            yield by_group[group], Found(queue.offsets, overflow=queue.overflow)
+        overflow = queue.overflow
+        if overflow is not None and (overflow.owed or overflow.unsettled):
+            search = backlogs.search_unsettled(group, overflow)
+            yield by_group[group], Found(queue.offsets, search=search, is_limited=overflow.owed_from is None)
         else:
             yield by_group[group], Found(queue.offsets, queue.messages)
 
@@ -142,8 +153,9 @@ def list_queues(backlogs: Backlogs, reads: list[Read]) -> Iterator[tuple[Read, F
 def read_further(backlogs: Backlogs, read: Read) -> Found:
     """Answer any later read. It blocks and raises likewise."""
     group = read.queue.group
-    if read.overflow is not None:
-        return Found(backlogs.unsettled(group, read.overflow))
+    if read.search is not None:
+        backlogs.advance(read.search)
+        return Found()
     messages = []
     room = PORTION_BYTES
     examined = read.offsets

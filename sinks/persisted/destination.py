@@ -5,6 +5,7 @@ import json
 import logging
 import threading
 from collections.abc import Callable, Generator, Iterable, Mapping
+from contextlib import suppress
 from typing import Any, override
 
 from pyspark.sql import DataFrame
@@ -15,6 +16,7 @@ from sinks.errors import SinkStoppedError
 from sinks.log import REBUILD_REMEDY, read_log
 from sinks.outcomes import WriteFailure
 from sinks.persisted.folding import FoldTask, fold_partitions
+from sinks.persisted.log_retention import extend_retention
 from sinks.persisted.read_ahead import ReadAhead
 from sinks.persisted.records import COLUMNS, FETCH_BYTES
 from sinks.persisted.store import StoreSettings, read_positions
@@ -69,6 +71,8 @@ class PersistedDestination(Destination):
         self._topics = topics or KafkaTopics(settings.prefix)
         self._offsets = None if kafka is None else Offsets(kafka, committed=False)
         self._sharing = sharing
+        self._log_starts: dict[int, int] = {}
+        self._retention_problem: str | None = None
 
     @override
     def positions(self, partitions: Iterable[int]) -> dict[int, int | None]:
@@ -80,28 +84,49 @@ class PersistedDestination(Destination):
     ) -> BatchWriter:
         known = dict(positions)
         self._progress = progress
+        self._extend_retention()
         writer = BatchWriter(lambda: self._store.partition_position(0), self._work, known, progress, stopping)
         if self._kafka is not None:
             writer.drain = functools.partial(self._drain, self._kafka, known, stopping)
             offsets = Offsets(self._kafka, committed=False, is_cancelled=stopping.is_set)
-            writer.work = lambda known: self._work(known, recent_from=known)
+            writer.work = functools.partial(self._first_work, offsets)
             writer.run = functools.partial(self._run, self._kafka, offsets, known, stopping)
         return writer
 
     @override
     def problem(self) -> str | None:
-        return self._marks_beyond_source() or self._store.misconfiguration()
+        return self._marks_beyond_source() or self._store.misconfiguration() or self._retention_problem
 
     def tidy(self, now: float) -> None:
-        """Delete messages past their time to live."""
-        if deleted := self._store.drop_expired(now):
-            self._progress.past_ttl += deleted
+        """Delete messages past their time to live, and see that the log keeps the others."""
+        self._extend_retention()
+        deleted = self._store.drop_expired(now)
+        for partition, offset in self._ttl_offsets(now).items():
+            deleted += self._store.expire_overflows(partition, offset)
+        if deleted:
+            self._progress.total.past_ttl += deleted
             self._progress.ranking.extend(self._store.drops.take())
             _log.info("Deleted %d expired messages", deleted)
 
     @override
     def close(self) -> None:
         self._store.close()
+
+    def _extend_retention(self) -> None:
+        if self._kafka is not None:
+            self._retention_problem = extend_retention(
+                self._kafka, self._topics.persisted, self._settings.limits
+            )
+
+    def _ttl_offsets(self, now: float) -> dict[int, int]:
+        """By partition, where the log's records that are within the time to live begin."""
+        if self._offsets is None:
+            return {}
+        since_ms = int((now - self._settings.limits.ttl_seconds) * 1_000)
+        try:
+            return self._offsets.at_time(self._topics.persisted, since_ms)
+        except KafkaException:
+            return {}  # until the next time
 
     def _marks_beyond_source(self) -> str | None:
         if self._offsets is None:
@@ -175,7 +200,13 @@ class PersistedDestination(Destination):
         except KafkaException:
             return {}
 
+    def _first_work(self, offsets: Offsets, known: dict[int, int | None]) -> Work:
+        with suppress(KafkaException):  # a start moves seldom, so the last answer will do
+            self._log_starts = offsets.starts(self._topics.persisted, known)
+        return self._work(known, recent_from=known)
+
     def _work(self, known: dict[int, int | None], **options: Any) -> Work:
-        return functools.partial(
-            fold_partitions, task=FoldTask(self._settings, known, sharing=self._sharing(), **options)
+        task = FoldTask(
+            self._settings, known, sharing=self._sharing(), log_starts=self._log_starts, **options
         )
+        return functools.partial(fold_partitions, task=task)

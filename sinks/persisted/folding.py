@@ -54,6 +54,8 @@ class FoldTask:
     sharing: Sharing = field(default_factory=Sharing)
     recent_from: Mapping[int, int | None] = field(default_factory=dict)
     """By partition, the offset from which a broadcast is `TOO_EARLY` to store. Without an entry, none is."""
+    log_starts: Mapping[int, int] = field(default_factory=dict)
+    """By partition, the first offset that retention has left."""
 
 
 def fold_partitions(batches: Iterator[pa.RecordBatch], task: FoldTask) -> Iterator[pa.RecordBatch]:
@@ -114,6 +116,7 @@ class _Folding:
         self._unwritten = Counters()
         self._finished = task.finished.get(partition, {})
         self._smallest_body = task.sharing.smallest_body
+        self._log_start = task.log_starts.get(partition, 0)
         self._recent_from = task.recent_from.get(partition, sys.maxsize) or 0
         with self._counting_operations():
             position = store.partition_position(partition)
@@ -194,15 +197,17 @@ class _Folding:
             return False
         self._counters.add(self._unwritten)
         self._unwritten = Counters()
-        batch = fold.batch(self._smallest_body)
+        batch = fold.batch(self._smallest_body, self._log_start)
         counters = self._counters
         expired = self._store.expired
         discarded = self._store.discarded
+        past_ttl = self._store.past_ttl
         with self._counting_operations():
             counters.dropped += self._store.write(self._partition, batch)
         self.next_offset = batch.position.next_offset
         counters.expired += self._store.expired - expired
         counters.discarded += self._store.discarded - discarded
+        counters.past_ttl += self._store.past_ttl - past_ttl
         counters.repeats += fold.repeated
         for client_id, changes in batch.clients.items():
             if changes.discarded:

@@ -7,15 +7,14 @@ A message is *pending* (send PUBLISH), *received* (got a PUBREC; send only PUBRE
 idempotent, because the last record about an offset determines its state.
 """
 
-from array import array
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Callable, Container, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import dataclass, field
-from itertools import compress
 from json.encoder import encode_basestring
 
 import msgspec
+from pyroaring import BitMap64
 
 from sluicemq.contracts import json_text, publish_record
 from sluicemq.contracts.overflow import NO_SETTLEMENT, Settlement
@@ -216,73 +215,69 @@ def is_below_qos_2(message: Message, groups_below_2: Container[str]) -> bool:
 
 
 class UnfinishedMessages:
-    """Finds the wanted messages within some offsets that still need a PUBLISH. It keeps nine bytes for each."""
+    """Finds the wanted messages within some offsets that still need a PUBLISH. It keeps only their offsets."""
 
-    def __init__(self, offsets: range, is_wanted: Callable[[Message], bool]) -> None:
-        self._range = offsets
-        self._is_wanted = is_wanted
-        self._found = array("q")
-        self._is_open = bytearray()
-        self._open_count = 0
-        self._repeats = Repeats()
+    def __init__(
+        self, within: range, is_wanted: Callable[[Message], bool], earlier: Repeats | None = None
+    ) -> None:
+        """`earlier` has their client's messages before those offsets."""
+        self.within = within
+        self.is_wanted = is_wanted
+        self.lowest: dict[int, int] = {}
+        """By source partition, the source offset of the first wanted message."""
+        self._open = BitMap64()
+        self._repeats = earlier or Repeats()
 
     @property
-    def offsets(self) -> Sequence[int]:
-        """Theirs, ascending."""
-        return array("q", compress(self._found, self._is_open))
+    def offsets(self) -> BitMap64:
+        """Theirs."""
+        return self._open
 
     def take(self, record: Message | Event) -> bool:
         """Apply their client's next record. Returns True once no later record can change the result."""
         if isinstance(record, Message):
             self._add(record)
         elif record.kind is EventKind.CLEARED:
-            self._clear()
+            self._clear(record.offset)
         elif record.kind in ACKNOWLEDGEMENTS:
-            self._finish(record.offsets)
-        return not self._open_count and record.offset >= self._range.stop - 1
+            for offset in record.offsets:
+                self._open.discard(offset)
+        return record.offset >= self.within.stop - 1 and not self._open
 
     def _add(self, message: Message) -> None:
-        if message.offset not in self._range or not self._is_wanted(message):
+        if message.offset not in self.within or not self.is_wanted(message):
             return
-        identity = message.source_partition, message.source_offset, message.client_id, message.filter
-        if not self._repeats.is_repeat(*identity):
-            self._found.append(message.offset)
-            self._is_open.append(True)
-            self._open_count += 1
+        source = message.source_partition
+        if not self._repeats.is_repeat(source, message.source_offset, message.client_id, message.filter):
+            self._open.add(message.offset)
+            if not message.is_copy:
+                self.lowest.setdefault(source, message.source_offset)
 
-    def _clear(self) -> None:
-        self._is_open = bytearray(len(self._found))
-        self._open_count = 0
-
-    def _finish(self, offsets: Iterable[int]) -> None:
-        for offset in offsets:
-            index = bisect_left(self._found, offset)
-            if index < len(self._found) and self._found[index] == offset and self._is_open[index]:
-                self._is_open[index] = False
-                self._open_count -= 1
+    def _clear(self, _offset: int) -> None:
+        self._open.clear()
 
 
 class ClearedMessages(UnfinishedMessages):
     """Finds those that a `cleared` event has removed from the queue, and that nobody has finished since."""
 
-    _cleared_count = 0
+    _cleared_below = 0
 
     @property
-    def offsets(self) -> Sequence[int]:
-        """Theirs, ascending."""
-        return array("q", compress(self._found[: self._cleared_count], self._is_open))
+    def offsets(self) -> BitMap64:
+        """Theirs."""
+        return offsets_within(self._open, range(self._cleared_below))
 
-    def _clear(self) -> None:
-        self._cleared_count = len(self._found)
+    def _clear(self, offset: int) -> None:
+        self._cleared_below = offset
 
 
-def unfinished_in(
-    records: Iterable[Message | Event], offsets: range, is_wanted: Callable[[Message], bool]
-) -> Sequence[int]:
-    """The `UnfinishedMessages` of one client's records. It stops reading once none is left."""
-    found = UnfinishedMessages(offsets, is_wanted)
-    any(map(found.take, records))
-    return found.offsets
+def offsets_within(offsets: BitMap64, wanted: range) -> BitMap64:
+    """A copy without those outside a range. Its cost does not depend on their number."""
+    within = offsets.copy()
+    within.remove_range(0, wanted.start)
+    if within:
+        within.remove_range(wanted.stop, within.max() + 1)
+    return within
 
 
 @dataclass(slots=True)
@@ -330,6 +325,8 @@ class PartitionBatch:
     """Changes by client id; clients without any are left out."""
     smallest_body: int = SMALLEST_BODY
     """The store shares payloads and headers from this size on."""
+    log_start: int = 0
+    """Retention has deleted the log before this offset, so the store has the only copy of such a message."""
 
     @property
     def begins(self) -> int | None:
@@ -404,12 +401,11 @@ class PartitionFold:
         """Advance past malformed records or a gap in the log."""
         self.next_offset = max(self.next_offset, next_offset)
 
-    def batch(self, smallest_body: int = SMALLEST_BODY) -> PartitionBatch:
+    def batch(self, smallest_body: int = SMALLEST_BODY, log_start: int = 0) -> PartitionBatch:
         """The result. Do not use the fold afterwards."""
         changed = {client_id: changes for client_id, changes in self.clients.items() if changes}
-        return PartitionBatch(
-            self.start, Position(self.next_offset, self.repeats.to_json()), changed, smallest_body
-        )
+        position = Position(self.next_offset, self.repeats.to_json())
+        return PartitionBatch(self.start, position, changed, smallest_body, log_start)
 
     def _of(self, client_id: str) -> ClientChanges:
         changes = self.clients.get(client_id)

@@ -21,6 +21,8 @@ RETENTION_VARIABLE = "SLUICEMQ_RETENTION"
 RETENTION, SEGMENT_AGE = "retention.ms", "segment.ms"
 
 _MESSAGE_TOPICS = ("msg.all", "msg.inbox", "msg.persisted", "msg.shared", "msg.app.*", "msg.uplink.*")
+_QUEUES = "msg.persisted"
+_DEFAULT_TTL_MS = 7 * 86_400_000
 _SHORTEST_RETENTION = 600  # seconds; a restarted router or sink must still find its position
 _SHORTEST_SEGMENT_MS = 10_000
 
@@ -93,6 +95,13 @@ class TopicOverrides:
         """The rules for nodes that run on the only broker's machine."""
         patterns = (pattern.format(node=node) for node in nodes for pattern in VOLATILE_TOPICS)
         return cls(tuple((pattern, FLUSH, VOLATILE) for pattern in patterns))
+
+    def outlasting(self, ttl_seconds: int) -> TopicOverrides:
+        """These rules, with the persisted log kept for a raised time to live. It has the rest of each long queue."""
+        kept_ms = int(self.of(_QUEUES).get(RETENTION, 0))
+        if 1_000 * ttl_seconds <= max(kept_ms, _DEFAULT_TTL_MS):
+            return self
+        return self + TopicOverrides(((_QUEUES, RETENTION, str(1_000 * ttl_seconds)),))
 
     def __add__(self, later: TopicOverrides) -> TopicOverrides:
         return TopicOverrides(self.rules + later.rules)

@@ -91,7 +91,8 @@ class RangeReader:
             if self._is_cancelled():
                 raise KafkaException(KafkaError(KafkaError._INTR, f"Reading {topic} was cancelled"))
             reached = position
-            if (batch := poll_batch(consumer, _BATCH, _POLL)) is not None:
+            # A short range does not pay for records beyond its end.
+            if (batch := poll_batch(consumer, min(_BATCH, end - position), _POLL)) is not None:
                 if records := batch.records:
                     reached = offset_of(records[-1]) + 1
                     low, high = (bisect_left(records, bound, key=offset_of) for bound in (position, end))

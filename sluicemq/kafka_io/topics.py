@@ -33,7 +33,7 @@ from sluicemq.kafka_config.timeouts import START_SECONDS
 from sluicemq.kafka_io.shared_clients import shared_clients
 
 # Spark's workers must not load pydantic.
-lazy from sluicemq.configuration.startup import configured_switch, configured_text
+lazy from sluicemq.configuration.startup import configured_flag, configured_switch, configured_text
 
 log = logging.getLogger(__name__)
 
@@ -64,18 +64,29 @@ class TopicRejectedError(KafkaNotReadyError):
     """Kafka rejected a request about a topic, and will do so until an operator intervenes."""
 
 
-def configured_overrides(retention: str | None = None) -> TopicOverrides:
-    """Those of the retention, `SLUICEMQ_FSYNC` and `SLUICEMQ_TOPIC_CONFIG`, in that order; raises KafkaConfigError."""
+def configured_overrides(retention: str | None = None, ttl_seconds: int | None = None) -> TopicOverrides:
+    """Those of the retention, the queues' time to live, `SLUICEMQ_FSYNC` and `SLUICEMQ_TOPIC_CONFIG`, in that order.
+
+    Raises:
+        KafkaConfigError: One is invalid.
+    """
     try:
         kept = TopicOverrides.keeping(retention or configured_text(RETENTION_VARIABLE))
     except ContractError as error:
         raise KafkaConfigError(f"{error}.") from None
+    kept = kept.outlasting(ttl_seconds or _configured_ttl_seconds())
     if not configured_switch(FSYNC_VARIABLE):
         kept += TopicOverrides.unsynced()
     try:
         return kept + TopicOverrides.parse(configured_text(OVERRIDES_VARIABLE) or "")
     except ContractError as error:
         raise KafkaConfigError(f"{OVERRIDES_VARIABLE}: {error}.") from None
+
+
+def _configured_ttl_seconds() -> int:
+    """For how long the session sink's settings need the log, or 0. Under a limit, the store has the whole queue."""
+    text = "".join(configured_flag("sink", "ttl_seconds"))
+    return int(text) if text.isdecimal() and not configured_flag("sink", "limit") else 0
 
 
 def partition_count(kafka: Kafka, topic: str) -> int:

@@ -33,7 +33,9 @@ class StoreFullError(StoreUnavailableError):
 
     def __init__(self, url: str) -> None:
         """`url` without its password."""
-        super().__init__(url, "it is full; raise maxmemory, or lower the sink's --limit or --ttl-seconds")
+        super().__init__(
+            url, "it is full; raise maxmemory, or give the sink a lower --limit or --ttl-seconds"
+        )
 
 
 class StoreVersionError(StoreError, AdminError):

@@ -33,13 +33,14 @@ __all__ = [
 class Limits:
     """A store's retention limits."""
 
-    messages: int = 10_000
-    """Messages per client; those that have expired or soon will are trimmed first, then the oldest (`stores.expiry`).
-
-    PUBREC markers must survive, so they do not count.
+    messages: int | None = None
+    """The user's limit for each client. Above it, those that have expired or soon will are dropped first, then the
+    oldest (`stores.expiry`). PUBREC markers must survive, so they do not count.
     """
     ttl_seconds: int = 604_800
     """Retention from the time of storage. The default, seven days, matches the log's."""
+    cached: int = 10_000
+    """Without a limit, the store has so many of a client's messages, and the older ones come from the log."""
 
     @property
     def tidy_seconds(self) -> int:
@@ -94,16 +95,11 @@ class ClientBacklog:
     may cover only this client.
     """
     overflow: Overflow | None = None
-    """What the limit has trimmed since a connection last loaded the queue."""
+    """What the store has trimmed from the queue."""
     unread: Sequence[int] = ()
     """The ascending offsets of the further messages, which did not fit into the read."""
     unread_shared: Sequence[int] = ()
     """Those of them that a share group has given to this member."""
-
-    @property
-    def trimmed(self) -> range:
-        """The offsets at which the log can have further shared messages for this client."""
-        return self.overflow.shared if self.overflow else range(0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,7 +107,7 @@ class WaitingCounts:
     """The size of a `ClientBacklog`."""
 
     messages: int
-    """Messages that need a PUBLISH."""
+    """Messages that need a PUBLISH. Those that only the log has count even if they have expired."""
     received: int
     """Messages that need only a PUBREL."""
     next_offset: int | None
@@ -149,6 +145,11 @@ class Store(Protocol):
     @property
     def discarded(self) -> int:
         """How many stored messages this object has deleted at the end of their session."""
+        ...
+
+    @property
+    def past_ttl(self) -> int:
+        """How many trimmed messages this object's writes have found to be past their time to live."""
         ...
 
     def check_requirements(self, *, writes: bool = True) -> None:
@@ -213,17 +214,28 @@ class Store(Protocol):
         ...
 
     def overflows(self, partition: int) -> dict[str, Overflow]:
-        """By client id, the overflows that have unsettled or shared messages."""
+        """By client id, the overflows that a forwarder may be able to settle.
+
+        Under a limit, those have unsettled, shared or spared messages. Without one, all their messages seem finished.
+        """
         ...
 
     def waiting(self, partition: int, client_id: str) -> WaitingCounts:
-        """Count what `backlog` would return and has not expired, without fetching it."""
+        """Count what `backlog` would return and has not expired, and what its overflow owes, without fetching it."""
         ...
 
     def drop_expired(self, now: float | None = None) -> int:
         """Delete messages past their TTL, including those of idle clients, and return their count.
 
         `now` is in epoch seconds, and replaces the store's clock.
+        """
+        ...
+
+    def expire_overflows(self, partition: int, below: int) -> int:
+        """No longer owe the trimmed messages below an offset, which are past their TTL.
+
+        Returns:
+            The count of those whose whole overflow is that old. The others are counted when their client returns.
         """
         ...
 

@@ -61,7 +61,7 @@ for index = 1, (#KEYS - 2) / 3 do
   queues[index] = {
     call('HGET', KEYS[2], ARGV[2 * index + 4]),
     call('ZRANGE', received, 0, -1),
-    call('HMGET', overflow, 'first', 'last', 'total', 'unsettled', 'shared_from'),
+    call('HMGET', overflow, 'first', 'last', 'total', 'unsettled', 'shared_from', 'owed_from', 'spared_below'),
     read(messages, ARGV[2 * index + 5]),
   }
 end

@@ -60,6 +60,7 @@ _READ = (files("sluicemq.stores") / "read.lua").read_text()
 _READ_QUEUES = (files("sluicemq.stores") / "read_queues.lua").read_text()
 _RELEASE = (files("sluicemq.stores") / "release.lua").read_text()
 _DROP_EXPIRED = (files("sluicemq.stores") / "drop_expired.lua").read_text()
+_EXPIRE_OVERFLOW = (files("sluicemq.stores") / "expire_overflow.lua").read_text()
 _COUNT_WAITING = (files("sluicemq.stores") / "count_waiting.lua").read_text()
 _NONE = "-"
 """Represents a missing offset in script arguments and replies."""
@@ -89,7 +90,9 @@ class RedisStore(Store):
         self._prefix = prefix
         self._limits = limits
         self._clock = clock
-        self._operations = self._expired = self._discarded = 0
+        self._operations = 0
+        self._lost: Counter[str] = Counter()
+        """What its writes have counted, by reason."""
         self.drops = DropRanking()
         self._emptied: Counter[int] = Counter()
         """By partition, the lines of `seen` that it has emptied since it last replaced that hash."""
@@ -104,12 +107,17 @@ class RedisStore(Store):
     @property
     def expired(self) -> int:
         """See `Store`."""
-        return self._expired
+        return self._lost["message_expiry"]
 
     @property
     def discarded(self) -> int:
         """See `Store`."""
-        return self._discarded
+        return self._lost["session_ended"]
+
+    @property
+    def past_ttl(self) -> int:
+        """See `Store`."""
+        return self._lost["ttl"]
 
     @override
     def check_requirements(self, *, writes: bool = True) -> None:
@@ -138,13 +146,15 @@ class RedisStore(Store):
             while outcome == b"unfinished":
                 outcome, *details = self._write(partition, batch, *details)
         if outcome == b"written":
-            dropped, expired, discarded, commands, drops = details
-            self.drops.extend((name.decode(), reason.decode(), count) for name, reason, count in drops)
+            commands, drops = details
+            lost = Counter[str]()
+            for name, reason, count in drops:
+                self.drops.add(name.decode(), reason.decode(), count)
+                lost[reason.decode()] += count
             with self._lock:
-                self._expired += expired
-                self._discarded += discarded
+                self._lost += lost
             self._issued(commands)
-            return int(dropped)
+            return lost["queue_limit"]
         self._issued(1)
         stored = None if details[0] == _NONE.encode() else int(details[0])
         if stored == batch.position.next_offset:
@@ -276,6 +286,20 @@ class RedisStore(Store):
                 self._sweeper.sweep_all(int(key.split(b":")[1].strip(b"{p}")), all_holders=True)
         return gone
 
+    def expire_overflows(self, partition: int, below: int) -> int:
+        """See `Store`. One round trip for each client that is owed such messages."""
+        overflowing = self._key(partition, "overflowing")
+        [names] = self._read(("ZRANGE", overflowing, "1", "2", "BYSCORE"))
+        gone = 0
+        with self._translating_errors():
+            for client_id in map(bytes.decode, names):
+                keys = overflowing, self._key(partition, "overflow", client_id)
+                count = self._client.eval(_EXPIRE_OVERFLOW, len(keys), *keys, client_id, below)
+                self.drops.add(client_id, "ttl", count)
+                gone += count
+        self._issued(len(names))
+        return gone
+
     @override
     def counts(self) -> StoreCounts:
         clients = messages = dropped = 0
@@ -313,9 +337,11 @@ class RedisStore(Store):
             self._emptied[partition] = 0
         begins, repeats = (batch.begins, batch.expected.repeats) if batch.expected else (_NONE, "")
         now = int(self._clock() * 1000)
+        limits = self._limits
         arguments: list[Any] = [begins, batch.position.next_offset, repeats, marks]
         arguments += [unfinished, json.dumps(list(clients))]
-        arguments += [now, KEYS_VERSION, self._limits.messages, now + SOON_MS]
+        arguments += [now, KEYS_VERSION, limits.messages or limits.cached, int(limits.messages is None)]
+        arguments += [batch.log_start, now + SOON_MS]
         arguments.append(int(any(changes.added for changes in clients.values())))
         entries = Entries(batch)
         of_clients = [
@@ -326,7 +352,7 @@ class RedisStore(Store):
             keys += self._key(partition, "body", digest), self._key(partition, "holders", digest)
             arguments += digest, content
         for client_id in clients:
-            keys += *self._client_keys(partition, client_id), self._key(partition, "overflow", client_id)
+            keys += self._client_keys(partition, client_id)
         arguments += *of_clients, int(replaces_seen)
         for line in seen.items():
             arguments += line
@@ -358,7 +384,8 @@ class RedisStore(Store):
         return ":".join((self._prefix, f"{{p{partition}}}", *names))
 
     def _client_keys(self, partition: int, client_id: str) -> list[str]:
-        return [self._key(partition, name, client_id) for name in ("messages", "received", "expiries")]
+        names = ("messages", "received", "expiries", "overflow")
+        return [self._key(partition, name, client_id) for name in names]
 
     def _scan(self, name: str) -> Iterator[bytes]:
         """All keys of one kind. The pattern alone is not enough, since a client id may contain any text."""

@@ -13,7 +13,7 @@ from sluicemq.stores.stored_headers import shared_marker
 EMPTY_LINE = "{}"
 """In `seen`, it means the same as no line."""
 POSITION_FIELDS = ("next", "marks", "repeats", "repeats_at")
-OVERFLOW_FIELDS = ("first", "last", "total", "unsettled", "shared_from")
+OVERFLOW_FIELDS = ("first", "last", "total", "unsettled", "shared_from", "owed_from", "spared_below")
 
 
 def decode_position(fields: list[bytes | None], seen: dict[str, str]) -> Position | None:
@@ -29,11 +29,11 @@ def decode_position(fields: list[bytes | None], seen: dict[str, str]) -> Positio
 
 def decode_overflow(fields: list[Any]) -> Overflow | None:
     """The values of `OVERFLOW_FIELDS`."""
-    first, last, total, unsettled, shared_from = fields
-    if first is None:
+    if fields[0] is None:
         return None
+    first, last, total, unsettled = map(int, fields[:4])
     return Overflow(
-        int(first), int(last), int(total), int(unsettled), int(shared_from) if shared_from else None
+        first, last, total, unsettled, *(int(offset) if offset else None for offset in fields[4:])
     )
 
 

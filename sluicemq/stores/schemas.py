@@ -33,7 +33,7 @@ def version_remedy(options: str, *, is_newer: bool) -> str:
     return f"convert it with `sluicemq cluster upgrade --stores-only {options}` (docs/upgrading.md)"
 
 
-SESSIONS = Schema("session store", "--store", "0005", "sluicemq.stores.migrations", "alembic_version", 0x51CE)
+SESSIONS = Schema("session store", "--store", "0006", "sluicemq.stores.migrations", "alembic_version", 0x51CE)
 IDENTITY = Schema(
     "identity database", "--database", "0008", "sluicemq.identity.migrations", "identity_version", 0x511D
 )

@@ -45,7 +45,7 @@ from sluicemq.stores.port import (
     WaitingCounts,
 )
 from sluicemq.stores.sql_counts import count_below
-from sluicemq.stores.sql_limit import QueueLimit, overflow_of
+from sluicemq.stores.sql_limit import QueueLimit, expire_overflows, overflow_of
 from sluicemq.stores.sql_pages import read_page, read_queues
 from sluicemq.stores.sql_sweep import Sweeper
 from sluicemq.stores.tables import BODIES, MESSAGES, OVERFLOWS, POSITIONS, RECEIVED, SEEN
@@ -82,7 +82,7 @@ class SqlStore(Store):
         self._shown_url = shown_url
         self._limits = limits
         self._clock = clock
-        self._operations = self._expired = self._discarded = 0
+        self._operations = self._expired = self._discarded = self._past_ttl = 0
         self.drops = DropRanking()
         self._lock = Lock()
         event.listen(engine, "before_cursor_execute", self._issued)
@@ -101,6 +101,11 @@ class SqlStore(Store):
     def discarded(self) -> int:
         """See `Store`."""
         return self._discarded
+
+    @property
+    def past_ttl(self) -> int:
+        """See `Store`."""
+        return self._past_ttl
 
     def check_requirements(self, *, writes: bool = True) -> None:
         """See `Store`. Opening the database has already checked its schema."""
@@ -125,26 +130,24 @@ class SqlStore(Store):
                         return 0  # already written; the earlier reply was lost
                     raise StalePositionError(partition, batch.begins, stored)
                 _write_position(connection, partition, batch)
-                limit = QueueLimit(connection, partition, self._limits.messages)
-                if dropped := limit.settle(batch.clients):
+                limit = QueueLimit(connection, partition, self._limits, batch.log_start)
+                lost = limit.settle(batch.clients)
+                if dropped := lost["queue_limit"].total():
                     of_partition = update(POSITIONS).filter_by(kafka_partition=partition)
-                    connection.execute(of_partition.values(dropped=POSITIONS.c.dropped + dropped.total()))
-                discarded = self._write_events(connection, partition, batch.clients)
+                    connection.execute(of_partition.values(dropped=POSITIONS.c.dropped + dropped))
+                lost["session_ended"] += self._write_events(connection, partition, batch.clients)
                 _add_messages(connection, partition, batch, int(self._clock() * 1000))
-                expired = limit.trim(batch.clients, int(self._clock() * 1000))
+                lost["message_expiry"] = limit.trim(batch.clients, int(self._clock() * 1000))
         except exc.IntegrityError as error:
             # A concurrent writer inserted the partition's position first.
             raise StalePositionError(partition, None, None) from error
         with self._lock:
-            self._expired += expired.total()
-            self._discarded += discarded.total()
-        for reason, counts in (
-            ("queue_limit", dropped),
-            ("message_expiry", expired),
-            ("session_ended", discarded),
-        ):
+            self._expired += lost["message_expiry"].total()
+            self._discarded += lost["session_ended"].total()
+            self._past_ttl += lost["ttl"].total()
+        for reason, counts in lost.items():
             self.drops.extend((name, reason, count) for name, count in counts.items())
-        return dropped.total()
+        return dropped
 
     @override
     def release(self, partition: int, clients: Mapping[str, ClientChanges]) -> None:
@@ -204,7 +207,11 @@ class SqlStore(Store):
     @override
     def overflows(self, partition: int) -> dict[str, Overflow]:
         with self._translating_errors(), self._reader.begin() as connection:
-            is_open = (OVERFLOWS.c.unsettled > 0) | OVERFLOWS.c.shared_from.is_not(None)
+            fields = OVERFLOWS.c
+            has_rest = (
+                (fields.unsettled > 0) | fields.shared_from.is_not(None) | fields.spared_below.is_not(None)
+            )
+            is_open = case((fields.owed_from.is_(None), has_rest), else_=fields.unsettled == 0)
             rows = connection.execute(select(OVERFLOWS).filter_by(kafka_partition=partition).where(is_open))
             return {row.long_client_id or row.client_id: overflow_of(row) for row in rows}
 
@@ -217,10 +224,10 @@ class SqlStore(Store):
         messages = select(func.count(counted)).filter_by(**key)
         received = select(func.count()).select_from(RECEIVED).filter_by(**key)
         stored = select(POSITIONS.c.next_offset).filter_by(kafka_partition=partition)
+        owed = select(OVERFLOWS.c.unsettled).filter_by(**key).where(OVERFLOWS.c.owed_from.is_not(None))
         with self._translating_errors(), self._reader.begin() as connection:
-            return WaitingCounts(
-                connection.scalar(messages) or 0, connection.scalar(received) or 0, connection.scalar(stored)
-            )
+            queued = (connection.scalar(messages) or 0) + (connection.scalar(owed) or 0)
+            return WaitingCounts(queued, connection.scalar(received) or 0, connection.scalar(stored))
 
     @override
     def drop_expired(self, now: float | None = None) -> int:
@@ -234,6 +241,14 @@ class SqlStore(Store):
         for partition in partitions:
             self.sweep(partition, is_thorough=True)
         return deleted
+
+    @override
+    def expire_overflows(self, partition: int, below: int) -> int:
+        with self._translating_errors(), self._writer.begin() as connection:
+            _lock_position(connection, partition)
+            counts = expire_overflows(connection, partition, below)
+        self.drops.extend((name, "ttl", count) for name, count in counts.items())
+        return sum(counts.values())
 
     @override
     def counts(self) -> StoreCounts:

@@ -1,14 +1,15 @@
-"""The per-client limit of the SQL store: trims full queues, and keeps their overflows (`sluicemq.contracts.overflow`).
+"""Trims the SQL store's full queues, and keeps their overflows (`sluicemq.contracts.overflow`).
 
 Each client has its own statements, which take the primary key even with stale statistics. Counting 500 clients in one
 statement can make PostgreSQL scan the whole table (measured: 49 s for one batch).
 """
 
-from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from sqlalchemy import (
+    BigInteger,
     ColumnElement,
     Connection,
     FromClause,
@@ -18,9 +19,11 @@ from sqlalchemy import (
     Text,
     bindparam,
     case,
+    cast,
     delete,
     func,
     literal,
+    null,
     select,
     union,
     update,
@@ -31,6 +34,7 @@ from sluicemq.contracts.overflow import Overflow
 from sluicemq.contracts.persisted_log import ClientChanges
 from sluicemq.stores.client_keys import long_client_id
 from sluicemq.stores.expiry import SOON_MS
+from sluicemq.stores.port import Limits
 from sluicemq.stores.sql_counts import count_below
 from sluicemq.stores.stored_headers import shared_marker
 from sluicemq.stores.tables import MESSAGES, OVERFLOWS, RECEIVED
@@ -40,7 +44,25 @@ _PER_READ = 500  # clients; SQLite limits the parameters of a statement
 
 def overflow_of(row: Row[Any]) -> Overflow:
     """A row of `OVERFLOWS`."""
-    return Overflow(row.first_offset, row.last_offset, row.total, row.unsettled, row.shared_from)
+    return Overflow(
+        row.first_offset,
+        row.last_offset,
+        row.total,
+        row.unsettled,
+        row.shared_from,
+        row.owed_from,
+        row.spared_below,
+    )
+
+
+def expire_overflows(connection: Connection, partition: int, below: int) -> dict[str, int]:
+    """See `Store`. The counts are by client id."""
+    owes_old = (OVERFLOWS.c.kafka_partition == partition) & (OVERFLOWS.c.owed_from < below)
+    is_old = owes_old & (OVERFLOWS.c.last_offset < below)
+    rows = connection.execute(select(OVERFLOWS).where(is_old)).all()
+    connection.execute(update(OVERFLOWS).where(is_old).values(unsettled=0, shared_from=None, owed_from=None))
+    connection.execute(update(OVERFLOWS).where(owes_old).values(owed_from=below))
+    return {row.long_client_id or row.client_id: row.unsettled for row in rows}
 
 
 def _client(client_id: str) -> dict[str, Any]:
@@ -51,14 +73,16 @@ def _client(client_id: str) -> dict[str, Any]:
 class QueueLimit:
     """For one batch, in its transaction: `settle` before the batch's changes are written, and `trim` afterwards."""
 
-    def __init__(self, connection: Connection, partition: int, messages: int) -> None:
+    def __init__(self, connection: Connection, partition: int, limits: Limits, log_start: int) -> None:
         self._connection = connection
         self._partition = partition
-        self._messages = messages
+        self._is_cache = limits.messages is None
+        self._messages = limits.messages or limits.cached
+        self._log_start = log_start
 
-    def settle(self, clients: Mapping[str, ClientChanges]) -> Counter[str]:
-        """Apply the events to the overflows. Returns how many messages are dropped, by client id."""
-        dropped = Counter[str]()
+    def settle(self, clients: Mapping[str, ClientChanges]) -> defaultdict[str, Counter[str]]:
+        """Apply the events to the overflows. Returns how many messages are lost, by reason and client id."""
+        lost = defaultdict[str, Counter[str]](Counter)
         over = []
         changed = []
         for client_id, overflow in self._overflows(
@@ -76,7 +100,8 @@ class QueueLimit:
                 ended = overflow.settled(finished, changes.settlement._replace(dropped=overflow.mark))
                 rest = None
                 count = ended[1]
-            dropped[client_id] = count
+            if count and (reason := _reason_of_loss(overflow, changes)):
+                lost[reason][client_id] = count
             if rest is None:
                 over.append({"client": client_id})
             elif rest != overflow:
@@ -84,16 +109,18 @@ class QueueLimit:
                     "first_offset": rest.first,
                     "unsettled": rest.unsettled,
                     "shared_from": rest.shared_from,
+                    "owed_from": rest.owed_from,
+                    "spared_below": rest.spared_below,
                 }
                 changed.append({"client": client_id, **fields})
         if over:
             self._connection.execute(delete(OVERFLOWS).where(self._of_client(OVERFLOWS)), over)
         if changed:
             self._connection.execute(update(OVERFLOWS).where(self._of_client(OVERFLOWS)), changed)
-        return +dropped
+        return lost
 
     def trim(self, changes: Mapping[str, ClientChanges], now_ms: int) -> Counter[str]:
-        """Shorten the changed queues to the limit. Returns how many expired messages that has deleted, by client id."""
+        """Shorten the changed queues. Returns how many expired messages that has deleted, by client id."""
         if skipped := [
             _client(name) | {"below": client_changes.trim_below}
             for name, client_changes in changes.items()
@@ -103,12 +130,16 @@ class QueueLimit:
         clients = [_client(name) for name, client_changes in changes.items() if client_changes.added]
         if not clients:
             return Counter()
+        if self._is_cache:
+            is_logged = self._is_excess_among(lambda own: own.c.log_offset >= self._log_start, "log_offset")
+            self._move_to_overflow(is_logged, clients)
+            return Counter()
         expired = Counter[str]()
         expiring = select(MESSAGES.c.log_offset).filter_by(kafka_partition=self._partition)
         if self._connection.scalar(select(expiring.where(MESSAGES.c.expires_at_ms.is_not(None)).exists())):
             expired = self._delete_expired([client["client"] for client in clients], now_ms)
             self._move_to_overflow(self._is_expiring_excess(now_ms + SOON_MS), clients)
-        self._move_to_overflow(self._is_old_excess(), clients)
+        self._move_to_overflow(self._is_old_excess(), clients, self._log_start)
         return expired
 
     def _delete_expired(self, clients: Iterable[str], now_ms: int) -> Counter[str]:
@@ -143,9 +174,13 @@ class QueueLimit:
         )
         return len(within.difference(self._connection.scalars(union(*stored), {"client": client_id})))
 
-    def _move_to_overflow(self, is_excess: ColumnElement[bool], clients: list[dict[str, Any]]) -> None:
+    def _move_to_overflow(
+        self, is_excess: ColumnElement[bool], clients: list[dict[str, Any]], spared_below: int = 0
+    ) -> None:
         offset = MESSAGES.c.log_offset
         is_shared = MESSAGES.c.headers.contains(bindparam("marker", type_=Text))
+        is_moved = offset >= spared_below
+        moved = func.count(case((is_moved, 1)))
         excess = (
             select(
                 literal(self._partition, Integer),
@@ -153,9 +188,11 @@ class QueueLimit:
                 bindparam("long", type_=Text),
                 func.min(offset),
                 func.max(offset),
-                func.count(),
-                func.count(),
+                moved,
+                moved,
                 func.min(case((is_shared, offset))),
+                func.min(offset) if self._is_cache else cast(null(), BigInteger),
+                func.max(case((~is_moved, offset))) + 1,
             )
             .where(self._of_client(MESSAGES), is_excess)
             .group_by(MESSAGES.c.client_id)
@@ -165,20 +202,17 @@ class QueueLimit:
         old = OVERFLOWS.c
         new = adding.excluded
         merged = {
-            "first_offset": case(
-                (new.first_offset < old.first_offset, new.first_offset), else_=old.first_offset
-            ),
+            "first_offset": _lower(old.first_offset, new.first_offset),
             "last_offset": case((new.last_offset > old.last_offset, new.last_offset), else_=old.last_offset),
             "total": old.total + new.total,
             "unsettled": old.unsettled + new.unsettled,
-            "shared_from": case(
-                (new.shared_from < old.shared_from, new.shared_from),
-                else_=func.coalesce(old.shared_from, new.shared_from),
-            ),
+            "shared_from": _lower(old.shared_from, new.shared_from),
+            "owed_from": _lower(old.owed_from, new.owed_from) if self._is_cache else null(),
+            "spared_below": func.coalesce(new.spared_below, old.spared_below),
         }
         statement = adding.on_conflict_do_update(index_elements=list(OVERFLOWS.primary_key), set_=merged)
         if self._connection.execute(statement.execution_options(preserve_rowcount=True), clients).rowcount:
-            self._delete(is_excess, clients)
+            self._delete(is_excess & is_moved, clients)
 
     def _delete(self, is_excess: ColumnElement[bool], clients: list[dict[str, Any]]) -> int:
         statement = delete(MESSAGES).where(self._of_client(MESSAGES), is_excess)
@@ -198,19 +232,41 @@ class QueueLimit:
 
     def _is_expiring_excess(self, until_ms: int) -> ColumnElement[bool]:
         """A client's messages that expire by then, the earliest first, until the rest is within the limit."""
+        return self._is_excess_among(
+            lambda own: own.c.expires_at_ms <= until_ms, "expires_at_ms", "log_offset"
+        )
 
-        def expiring() -> Select[Any]:
+    def _is_excess_among(
+        self, is_eligible: Callable[[FromClause], ColumnElement[bool]], *order: str
+    ) -> ColumnElement[bool]:
+        """A client's first eligible messages in the order of some columns, until the rest fits."""
+
+        def eligible() -> Select[Any]:
             own = MESSAGES.alias()
-            found = select(own.c.log_offset).where(self._of_client(own), own.c.expires_at_ms <= until_ms)
-            return found.order_by(own.c.expires_at_ms, own.c.log_offset)
+            found = select(own.c.log_offset).where(self._of_client(own), is_eligible(own))
+            return found.order_by(*(own.c[name] for name in order))
 
         queue = MESSAGES.alias()
         beyond = select(queue.c.log_offset).where(self._of_client(queue)).offset(self._messages).subquery()
         # Only a queue that has such a message is counted.
         excess = case(
-            (expiring().exists(), select(func.count()).select_from(beyond).scalar_subquery()), else_=0
+            (eligible().exists(), select(func.count()).select_from(beyond).scalar_subquery()), else_=0
         )
-        return MESSAGES.c.log_offset.in_(expiring().limit(select(excess).scalar_subquery()))
+        return MESSAGES.c.log_offset.in_(eligible().limit(select(excess).scalar_subquery()))
 
     def _of_client(self, table: FromClause) -> ColumnElement[bool]:
         return (table.c.kafka_partition == self._partition) & (table.c.client_id == bindparam("client"))
+
+
+def _lower(old: ColumnElement[int], new: ColumnElement[int]) -> ColumnElement[int]:
+    """Either may be null."""
+    return case((new < old, new), else_=func.coalesce(old, new))
+
+
+def _reason_of_loss(overflow: Overflow, changes: ClientChanges) -> str | None:
+    """Why the messages that these changes settle are lost; None if they are not counted."""
+    if overflow.owed_from is None:
+        return "queue_limit"
+    if changes.cleared is not None:
+        return "session_ended" if changes.counts_cleared else None
+    return "ttl" if overflow.first < overflow.owed_from else None

@@ -81,4 +81,6 @@ OVERFLOWS = Table(
     Column("total", BigInteger, nullable=False),
     Column("unsettled", BigInteger, nullable=False),
     Column("shared_from", BigInteger),
+    Column("owed_from", BigInteger),
+    Column("spared_below", BigInteger),
 )

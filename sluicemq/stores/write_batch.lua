@@ -14,7 +14,8 @@
 --       All share one hash tag.
 -- ARGV: where the batch begins and ends (next offsets, '-' for none), the deduplication state at its beginning, marks,
 --       the `unfinished_clients` that KEYS include ('' for none), all clients in KEYS (JSON),
---       now (ms), the version of the keys, limit of messages, the time before which an expiry is soon (ms),
+--       now (ms), the version of the keys, the most messages of a client, whether that is only a cache (1 or 0),
+--       the log's first offset, the time before which an expiry is soon (ms),
 --       whether any message is added (1 or 0), the number of bodies, and each one's digest and content;
 --       then for each client: its id, what marks a shared message's headers ('-' for nothing), the five numbers of
 --       its `Settlement`, `trim_below`, whether to count what is cleared (1 or 0), cleared ('-' for none),
@@ -22,8 +23,7 @@
 --       an added message takes five values: offset, expiry (ms, '-' for none), headers, value, and its field
 --       `bodies` ('' for none);
 --       then whether seen is replaced (1 or 0), and (client id, line) for each line to write there.
--- Returns: 'written', messages dropped, expired and discarded, commands issued, and a list of (client id, reason,
---          count); or 'stale' and the stored position;
+-- Returns: 'written', commands issued, and a list of (client id, reason, count); or 'stale' and the stored position;
 --          or 'unfinished' and the clients to include.
 
 local commands, at = 0, 0
@@ -39,7 +39,8 @@ local function take()
 end
 
 local begins, ends, repeats, marks, included, clients = take(), take(), take(), take(), take(), take()
-local now, version, limit, soon, adds = take(), take(), tonumber(take()), take(), take() == '1'
+local now, version, limit, is_cache, log_start = take(), take(), tonumber(take()), take() == '1', take()
+local soon, adds = take(), take() == '1'
 local position, seen, nothing, overflowing = KEYS[1], KEYS[2], KEYS[3], KEYS[4]
 local stored = call('HMGET', position, 'next', 'unfinished_end', 'unfinished_clients')
 local stands = stored[1] or '-'
@@ -104,25 +105,35 @@ local function remove_leftovers(messages, received, expiries, kept)
   end
 end
 
-local dropped, expired, discarded = 0, 0, 0
+local dropped = 0
 local has_overflows = call('EXISTS', overflowing) == 1
 local to_settle, drops = {}, {}
 
-local function noted(queue, reason, count)
-  if count > 0 then
+local function note(queue, reason, count)
+  if count > 0 and reason then
     table.insert(drops, {queue.id, reason, count})
+    dropped = dropped + (reason == 'queue_limit' and count or 0)
   end
-  return count
 end
 
 local function load_overflow(queue)
-  local fields = has_overflows and call('HMGET', queue.overflow_key, 'first', 'last', 'total', 'unsettled', 'shared_from')
+  local fields = has_overflows and call('HMGET', queue.overflow_key,
+    'first', 'last', 'total', 'unsettled', 'shared_from', 'owed_from', 'spared_below')
   if fields and fields[1] then
     queue.overflow = {
       first = tonumber(fields[1]), last = tonumber(fields[2]), total = tonumber(fields[3]),
-      unsettled = tonumber(fields[4]), shared_from = tonumber(fields[5]),
+      unsettled = tonumber(fields[4]), shared_from = tonumber(fields[5]), owed_from = tonumber(fields[6]),
+      spared_below = tonumber(fields[7]),
     }
   end
+end
+
+-- 1 if a forwarder may be able to settle it, 2 if it owes messages, and otherwise 0.
+local function score_of(overflow)
+  if overflow.owed_from then
+    return overflow.unsettled == 0 and 1 or 2
+  end
+  return (overflow.unsettled > 0 or overflow.shared_from or overflow.spared_below) and 1 or 0
 end
 
 local function store_overflow(queue)
@@ -132,9 +143,10 @@ local function store_overflow(queue)
     call('ZREM', overflowing, queue.id)
     return
   end
-  call('ZADD', overflowing, (overflow.unsettled > 0 or overflow.shared_from) and 1 or 0, queue.id)
+  call('ZADD', overflowing, score_of(overflow), queue.id)
   call('HSET', queue.overflow_key, 'first', overflow.first, 'last', overflow.last, 'total', overflow.total,
-    'unsettled', overflow.unsettled, 'shared_from', overflow.shared_from or '')
+    'unsettled', overflow.unsettled, 'shared_from', overflow.shared_from or '',
+    'owed_from', overflow.owed_from or '', 'spared_below', overflow.spared_below or '')
 end
 
 -- Takes the acknowledgement of an offset that was neither a message nor a PUBREC marker.
@@ -146,7 +158,8 @@ local function finish_trimmed(queue, offset)
   end
 end
 
-local function settle(queue)
+-- Owed messages that it settles are lost for `owed_reason`, or not counted if that is false.
+local function settle(queue, owed_reason)
   local overflow = queue.overflow
   local function has(mark) return mark.last >= overflow.first and mark.total <= overflow.total end
   local function is_current(mark) return mark.last == overflow.last and mark.total == overflow.total end
@@ -156,8 +169,9 @@ local function settle(queue)
   if has(queue.dropped) then
     local after_mark = overflow.total - queue.dropped.total - math.min(queue.later, finished)
     overflow.unsettled = math.min(unsettled, math.max(after_mark, 0))
+    overflow.spared_below = nil
   end
-  dropped = dropped + noted(queue, 'queue_limit', unsettled - overflow.unsettled)
+  note(queue, not overflow.owed_from and 'queue_limit' or owed_reason, unsettled - overflow.unsettled)
   if is_current(queue.dropped) then
     overflow.shared_from = nil
   end
@@ -165,41 +179,68 @@ local function settle(queue)
     queue.overflow = nil
   elseif has(queue.loaded) then
     overflow.first = math.min(queue.loaded.last + 1, overflow.last)
+    overflow.owed_from = overflow.owed_from and math.max(overflow.owed_from, overflow.first)
   end
   store_overflow(queue)
 end
 
-local function add_to_overflow(queue, entries)
-  local overflow = queue.overflow or {first = math.huge, last = 0, total = 0, unsettled = 0}
+local function offset_of(entry)
+  return tonumber(string.sub(entry[1], 1, -3)) -- an id ends in "-1"
+end
+
+-- Returns the entries that have to be deleted, which are those from `spared_below` on.
+local function add_to_overflow(queue, entries, spared_below)
+  local overflow, moved = queue.overflow or {first = math.huge, last = 0, total = 0, unsettled = 0}, {}
   for _, entry in ipairs(entries) do
-    local offset, headers = tonumber(string.sub(entry[1], 1, -3)), entry[2][4]
+    local offset, headers = offset_of(entry), entry[2][4]
     overflow.first, overflow.last = math.min(overflow.first, offset), math.max(overflow.last, offset)
+    overflow.owed_from = is_cache and math.min(overflow.owed_from or offset, offset) or nil
     if queue.shared_marker ~= '-' and string.find(headers, queue.shared_marker, 1, true) then
       overflow.shared_from = math.min(overflow.shared_from or offset, offset)
     end
+    if offset < spared_below then
+      overflow.spared_below = offset + 1
+    else
+      table.insert(moved, entry[1])
+    end
   end
-  overflow.total, overflow.unsettled = overflow.total + #entries, overflow.unsettled + #entries
+  overflow.total, overflow.unsettled = overflow.total + #moved, overflow.unsettled + #moved
   queue.overflow = overflow
   store_overflow(queue)
+  return moved
 end
 
--- Moves a stream's first entries to the overflow.
-local function trim_oldest(queue, messages, expiries, oldest)
-  if #oldest == 0 then
+-- Moves consecutive entries of a stream to the overflow, except those before `spared_below`.
+local function trim_entries(queue, messages, expiries, entries, spared_below)
+  local moved = #entries > 0 and add_to_overflow(queue, entries, spared_below) or {}
+  if #moved == 0 then
     return
   end
   if call('EXISTS', expiries) == 1 then
-    for _, entry in ipairs(oldest) do
-      call('ZREM', expiries, entry[1])
+    for _, id in ipairs(moved) do
+      call('ZREM', expiries, id)
     end
   end
-  add_to_overflow(queue, oldest)
-  call('XTRIM', messages, 'MINID', string.sub(oldest[#oldest][1], 1, -2) .. '2') -- an id ends in "-1"
+  if call('XRANGE', messages, '-', '+', 'COUNT', 1)[1][1] == moved[1] then
+    call('XTRIM', messages, 'MINID', string.sub(moved[#moved], 1, -2) .. '2')
+    return
+  end
+  for _, id in ipairs(moved) do
+    call('XDEL', messages, id)
+  end
 end
 
--- Enforces the limit. The work is proportional to the excess.
+-- Shortens a cache by the oldest messages that the log still has.
+local function trim_cache(queue, messages, expiries)
+  local excess = call('XLEN', messages) - limit
+  if excess > 0 then
+    trim_entries(queue, messages, expiries, call('XRANGE', messages, log_start, '+', 'COUNT', excess), 0)
+  end
+end
+
+-- Enforces the user's limit. The work is proportional to the excess.
 local function trim(queue, messages, expiries)
-  local excess, expired_before = call('XLEN', messages) - limit, expired
+  local excess, expired = call('XLEN', messages) - limit, 0
   while excess > 0 do
     local first = call('ZRANGEBYSCORE', expiries, '-inf', soon, 'WITHSCORES', 'LIMIT', 0, excess)
     if #first == 0 then
@@ -209,23 +250,23 @@ local function trim(queue, messages, expiries)
       local id, has_expired = first[index], tonumber(first[index + 1]) <= tonumber(now)
       local entries = has_expired and {} or call('XRANGE', messages, id, id)
       if #entries > 0 then
-        add_to_overflow(queue, entries)
+        add_to_overflow(queue, entries, 0)
       end
       local deleted = call('XDEL', messages, id) -- 0 if release.lua has cleared it
       excess, expired = excess - deleted, expired + (has_expired and deleted or 0)
     end
     call('ZREMRANGEBYRANK', expiries, 0, #first / 2 - 1)
   end
-  noted(queue, 'message_expiry', expired - expired_before)
+  note(queue, 'message_expiry', expired)
   if excess > 0 then
-    trim_oldest(queue, messages, expiries, call('XRANGE', messages, '-', '+', 'COUNT', excess))
+    trim_entries(queue, messages, expiries, call('XRANGE', messages, '-', '+', 'COUNT', excess), tonumber(log_start))
   end
 end
 
 -- The session's owner has acknowledged the shared messages that have returned to their groups.
-local function clear_overflow(queue)
+local function clear_overflow(queue, is_counted)
   queue.dropped, queue.loaded = queue.overflow, queue.overflow
-  settle(queue)
+  settle(queue, is_counted and 'session_ended')
   queue.dropped, queue.finished = {last = -1}, 0 -- nothing is left to settle
 end
 
@@ -255,12 +296,12 @@ for key = first_client, #KEYS, 4 do
   end
   if cleared ~= '-' then
     local deleted = call('XTRIM', messages, 'MINID', cleared)
-    discarded = discarded + noted(queue, 'session_ended', counts_cleared and deleted or 0)
+    note(queue, counts_cleared and 'session_ended', deleted)
     call('ZREMRANGEBYSCORE', received, '-inf', '(' .. cleared)
     call('DEL', expiries) -- every message before the position is older than the event
     expires = false
     if queue.overflow and queue.overflow.first < tonumber(cleared) then -- or a failed attempt has begun it
-      clear_overflow(queue)
+      clear_overflow(queue, counts_cleared)
     end
   end
   for _ = 1, tonumber(take()) do
@@ -289,9 +330,11 @@ for key = first_client, #KEYS, 4 do
     remove_leftovers(messages, received, expiries, kept)
   end
   if trim_below ~= '0' then
-    trim_oldest(queue, messages, expiries, call('XRANGE', messages, '-', trim_below .. '-0'))
+    trim_entries(queue, messages, expiries, call('XRANGE', messages, '-', trim_below .. '-0'), 0)
   end
-  if added > 0 then
+  if added > 0 and is_cache then
+    trim_cache(queue, messages, expiries)
+  elseif added > 0 then
     trim(queue, messages, expiries)
   elseif call('XLEN', messages) == 0 then
     call('DEL', messages, expiries) -- an emptied stream stays a key, and there may be a million clients
@@ -301,7 +344,8 @@ for key = first_client, #KEYS, 4 do
   end
 end
 for _, queue in ipairs(to_settle) do
-  settle(queue)
+  local overflow = queue.overflow
+  settle(queue, overflow.first < (overflow.owed_from or 0) and 'ttl')
 end
 if dropped > 0 then
   call('HINCRBY', position, 'dropped', dropped)
@@ -316,4 +360,4 @@ for line = at + 1, #ARGV, 2 do
 end
 local remaining = unfinished_end == ends and '' or clients
 call('HSET', position, 'next', ends, 'marks', marks, 'repeats', '', 'unfinished_clients', remaining)
-return {'written', dropped, expired, discarded, commands, drops}
+return {'written', commands, drops}

@@ -19,6 +19,7 @@ from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.sharing import Sharing
 from sluicemq.kafka_io.settings_log import SettingsLog
 from sluicemq.kafka_io.topics import create_topics
+from sluicemq.stores import Limits
 from sluicemq.telemetry.node import status_reporter
 from sluicemq.telemetry.node.observed import Observed
 from tests.simulation import store
@@ -50,7 +51,9 @@ class Layout:
     """Of every node, by the names of `GatewayConfig`."""
     node_settings: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     sharing: Sharing = field(default_factory=Sharing)
-    stored_limit: int = 10_000
+    stored_limit: int | None = None
+    """The user's."""
+    cached: int = Limits().cached
     sink_seconds: float = 5.0
     rollover_seconds: float = 10.0
     hooks_file: Path | None = None
@@ -91,9 +94,8 @@ class Cluster:
         for name in (*self.coordinators, *self.addresses):
             self.add(name, partial(self._run_node, name))
         self.add("router", self.run_router)
-        self.add(
-            "sink", lambda kafka, ready: Sink(kafka, layout.stored_limit, layout.sink_seconds).run(ready)
-        )
+        limits = Limits(layout.stored_limit, cached=layout.cached)
+        self.add("sink", lambda kafka, ready: Sink(kafka, limits, layout.sink_seconds).run(ready))
         self._observe_nodes()
 
     def add(self, name, main):

@@ -3,7 +3,6 @@
 A violation that one of them explains does not stop a search, and is an expected failure in the tests.
 """
 
-import re
 from collections.abc import Callable
 from dataclasses import dataclass
 
@@ -29,25 +28,6 @@ def _is_qos_0_held_up_by_its_node(_scenario, run, violation):
     return message.qos == 0 and is_held_up
 
 
-def _counts_what_an_unserved_edge_delivered(scenario, run, violation):
-    counts = re.search(r"store has counted (\d+), but at most (\d+)", violation.text)
-    if counts is None or "upgrade" not in scenario.faults:
-        return False
-    unserved = [failure for failure in run.history.failures if failure.component == scenario.spooling_edge][
-        -1
-    ]
-    delivered = sum(
-        max(unserved.began_at, connection.accepted_at)
-        < arrival.at
-        < min(unserved.ended_at, connection.ended_at)
-        for session in run.history.sessions
-        for connection in session.connections
-        if session.is_persistent and connection.node == unserved.component
-        for arrival in session.arrivals
-    )
-    return int(counts[1]) - int(counts[2]) <= delivered
-
-
 def _published(run, name):
     topic, _, number = name.partition("#")
     return run.history.published[topic][int(number)]
@@ -58,12 +38,6 @@ KNOWN_FAULTS = {
         "A node that regains Kafka writes a closed connection's QoS 0 publishes behind the client's newer ones.",
         (),  # It is rare. Seed 70321 finds it at commit aed6c4c1.
         _is_qos_0_held_up_by_its_node,
-    ),
-    "late-acknowledgements-counted": KnownFault(
-        "An edge delivers a full queue while no coordinator runs. The next forwarder counts those messages as "
-        "dropped before their acknowledgements have left the uplink.",
-        (),  # It is rare. Seed 33 finds it at the commit that added this entry.
-        _counts_what_an_unserved_edge_delivered,
     ),
 }
 

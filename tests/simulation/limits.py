@@ -43,6 +43,8 @@ TINY = {
     "coordinator.forwarding.searches:_FIRST_SPAN": (5,),
     "edge.gateway.connections.full_window:_SLOWEST_RATE": (2,),
     "edge.gateway.publish.router_lag:MAX_UNROUTED": (8_000, 40_000),
+    "coordinator.forwarding.ranges:_SEARCHED": (20,),
+    "coordinator.shares.parked:_LOGGED_SPAN": (10,),
 }
 _SELDOM = {
     "full_sockets": {

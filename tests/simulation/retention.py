@@ -42,12 +42,14 @@ def _current_outage(context):
 def _stored(topic, sessions):
     """By partition, the offset before which only the store is needed.
 
-    What its limit has trimmed is only in the log. And a connected client reads the log, however far behind it is.
+    What it has trimmed is only in the log. And a connected client reads the log, however far behind it is.
     """
     stored, ends, partitions = store.inspect(), {}, len(broker.topics[topic].partitions)
     for number in range(partitions):
         if (position := stored.partition_position(number)) is not None:
-            trimmed = (overflow.first for overflow in stored.overflows(number).values())
+            trimmed = (
+                overflow.first for overflow in (*stored.overflows(number).values(), *store.owing(number))
+            )
             ends[number] = min([position.next_offset, *trimmed])
     for client_id, session in sessions:
         number = partition_of(client_id.encode(), partitions)

@@ -20,6 +20,8 @@ _NODES = ((2, 1, 0), (2, 1, 0), (2, 0, 0), (1, 1, 0), (1, 2, 0), (1, 1, 1), (0, 
 """Gateways, edges and coordinators."""
 _STRATEGIES = ("round_robin", "round_robin", "random", "sticky", "hash_topic", "hash_clientid", "local")
 _ROLLOVERS = (2.0, 6.0, 60.0)
+_CACHE_SHARE = 0.5
+"""Of the seeds with a small store, those in which it is a cache, and the user has set no limit."""
 _GROWING_SHARE = 0.1
 _POWER_CUT_SHARE = 0.1
 _TENANTS_SHARE = 0.1
@@ -60,6 +62,7 @@ class Scenario:
 
     def __str__(self):
         layout, speed = self.layout, self.speed
+        stored = f"{layout.stored_limit} stored" if layout.stored_limit else f"{layout.cached} cached"
         return "\n".join(
             (
                 f"Features: {', '.join(self.features)}{' for two tenants' if self.tenants else ''}"
@@ -67,7 +70,7 @@ class Scenario:
                 f"Faults: {', '.join((*self.faults, *self.background, *limits.traits_of(self.tiny))) or 'none'}",
                 f"Cluster: {layout.gateways} gateways, {layout.edges} edges, {layout.coordinators} coordinators,"
                 f" {layout.partitions} partitions; Kafka's latency is {speed.latency * 1_000:g} ms",
-                f"Limits: {self.limits.stored} stored, {self.limits.in_flight} in flight, {self.limits.queued} queued,"
+                f"Limits: {stored}, {self.limits.in_flight} in flight, {self.limits.queued} queued,"
                 f" and {len(self.tiny)} tiny pages or batches",
             )
         )
@@ -82,6 +85,11 @@ def scenario_of(seed):
     features = _some(FEATURES, random("features").choice((1, 2, 2, 3, 3)), random)
     queues = _limits(random("limits"))
     layout = _layout(random("layout"), features, queues)
+    if queues.stored == Limits().stored or random("a cache").random() < _CACHE_SHARE:
+        layout.stored_limit, layout.cached = None, queues.stored
+        queues = replace(
+            queues, stored=Limits().stored
+        )  # No seed has so many, so the verdict excuses no loss.
     possible = [name for name, fault in FAULTS.items() if fault.is_possible(layout)]
     weights = [FAULTS[name].weight for name in possible]
     faults = random("faults").choices(possible, weights, k=random("fault count").choice((0, 1, 1, 2, 2, 3)))

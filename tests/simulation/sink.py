@@ -14,18 +14,17 @@ from sluicemq.kafka_io import KafkaException
 from sluicemq.kafka_io.offsets import Offsets
 from sluicemq.kafka_io.ranges import RangeReader
 from sluicemq.kafka_io.version_check import check_version
-from sluicemq.stores import Limits
 from tests.simulation import store
 from tests.sinks.persisted.rows import SCHEMA
 
 
 class Sink:
-    def __init__(self, kafka, limit, interval):
-        """`limit` is in messages for each queue, and `interval` in seconds."""
+    def __init__(self, kafka, limits, interval):
+        """`interval` is in seconds."""
         topics, self._interval = KafkaTopics(), interval
         self._topic, self._settings = (
             topics.persisted,
-            StoreSettings(store.URL, limits=Limits(messages=limit)),
+            StoreSettings(store.URL, limits=limits),
         )
         self._offsets, self._ranges = Offsets(kafka), RangeReader(kafka)
         self._kafka, self._topics, self._sharing = kafka, topics, None
@@ -48,7 +47,8 @@ class Sink:
         """After a failure the position stays, and the next batch tries again."""
         records = list(self._ranges.records(self._topic, partition, self._positions.get(partition) or 0, end))
         if records:
-            task = FoldTask(self._settings, self._positions, sharing=self._sharing)
+            starts = self._offsets.starts(self._topic, [partition])
+            task = FoldTask(self._settings, self._positions, sharing=self._sharing, log_starts=starts)
             [outcome] = fold_partitions(iter([_as_rows(records)]), task)
             self._positions[partition] = outcome["next_offset"][0].as_py()
 

@@ -2,10 +2,11 @@
 
 import functools
 
-from sqlalchemy import StaticPool, make_url
+from sqlalchemy import StaticPool, make_url, select
 
 from sluicemq.stores import StoreUnavailableError, sql, sql_engine
-from sluicemq.stores.tables import METADATA
+from sluicemq.stores.sql_limit import overflow_of
+from sluicemq.stores.tables import METADATA, OVERFLOWS
 from tests.simulation.machine.scheduler import Waiters, scheduler
 
 URL = "sqlite:///simulated.db"
@@ -66,6 +67,13 @@ for _name in REMOTE_CALLS:
 def inspect():
     """The store for an observer: it always answers, at once."""
     return LocalStore(server.engine.execution_options(), URL)
+
+
+def owing(partition):
+    """The overflows that owe their messages, for an observer."""
+    rows = select(OVERFLOWS).filter_by(kafka_partition=partition).where(OVERFLOWS.c.owed_from.is_not(None))
+    with server.engine.connect() as connection:
+        return list(map(overflow_of, connection.execute(rows)))
 
 
 def install():

@@ -6,7 +6,7 @@ import pytest
 
 from tests.simulation.planted import PLANTED
 
-INVARIANTS = {*(f"I{number}" for number in range(1, 10)), "I15", "I19", "I23", "I29", "I30"}
+INVARIANTS = {*(f"I{number}" for number in range(1, 10)), "I15", "I19", "I23", "I29", "I30", "I31"}
 MOST_SEEDS = 100
 """Several times what any fault has needed."""
 

@@ -51,6 +51,7 @@ def traits_of(scenario):
         "several_faults": len(scenario.faults) > 1,
         "slow_leaving_member": any(map(_is_slow_leaving_member, scenario.plans)),
         "small_store": limits.stored < _SMALL,
+        "small_cache": layout.cached < _SMALL,
         "small_queues": limits.queued < _SMALL,
     }
     present = (name for name, is_present in cluster.items() if is_present)

@@ -3,6 +3,7 @@
 import asyncio
 from collections import defaultdict
 from concurrent.futures import Future
+from itertools import batched
 from types import SimpleNamespace
 
 from confluent_kafka import Message
@@ -13,7 +14,9 @@ from coordinator.forwarding.outlets import Outlets
 from coordinator.forwarding.partition import ForwardedPartition
 from coordinator.forwarding.ranges import OffsetRangeReader
 from coordinator.forwarding.relay import Relay
+from coordinator.forwarding.uplink_barrier import UplinkBarrier
 from coordinator.services import Services
+from coordinator.sessions.leases import Leases
 from edge.gateway.delivery.devices.devices import Devices
 from edge.gateway.delivery.devices.streams import Streams
 from edge.gateway.delivery.read_ahead import DeliveryMemory
@@ -25,6 +28,7 @@ from sluicemq.contracts import persisted_record
 from sluicemq.contracts.attachment_record import AttachmentRecord
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.link import messages
+from sluicemq.contracts.link.leases import EdgeRecord, encode_edge
 from sluicemq.contracts.link.port import Log, Result
 from sluicemq.contracts.persisted_log import PartitionFold, Position, Repeats
 from sluicemq.contracts.sharing import Sharing
@@ -66,15 +70,27 @@ class World:
         self._ranges._offsets = SimpleNamespace(
             end=lambda *_: len(self.log), starts=lambda *_: {0: self.log_start}
         )
-        self._ranges._ranges = SimpleNamespace(records=self._records)
+        self._ranges._ranges = SimpleNamespace(records=self._records, batches=self._batches)
         self.reread = 0
         self.budget = QueueBudget(32 << 20)
+        self.leases, self.uplink_end = Leases(SimpleNamespace(kafka="unused"), TOPICS.edges, 1), 0
+        self.leases.catch_up = lambda: True
         self.add_forwarder()
 
     def _records(self, _topic, _partition, start, end):
         for record in self.log[max(start, self.log_start) : end]:
             self.reread += 1
             yield record
+
+    def _batches(self, *range_):
+        return map(list, batched(self._records(*range_), 3, strict=False))
+
+    def _uplink_ends(self, uplinks):
+        return dict.fromkeys(uplinks, self.uplink_end)
+
+    def lease(self, node, **fields):
+        """What the intake commits for an edge."""
+        self.leases._apply(Message(key=node.encode(), value=encode_edge(EdgeRecord("boot", **fields))))
 
     def has_room(self, topic, _partition=0):
         return topic.name not in self.congested
@@ -89,9 +105,14 @@ class World:
         )
         cursor = PersistedLogCursor(0, start, Counters(), self.recent_bytes)
         outlets = Outlets(TOPICS, self.services, self)
-        end = len(self.log)
+        end, uplinks = (
+            len(self.log),
+            UplinkBarrier(self.leases, SimpleNamespace(ends_of=self._uplink_ends), TOPICS),
+        )
         self.forwarders.append(
-            ForwardedPartition(cursor, self.store, self._ranges, outlets, end, self.append, self.budget)
+            ForwardedPartition(
+                cursor, self.store, self._ranges, outlets, end, self.append, self.budget, uplinks
+            )
         )
 
     def move_partition(self, *, has_store=True):
@@ -122,7 +143,7 @@ class World:
         fold = PartitionFold(self.store.partition_position(0))
         for record in self.log[fold.next_offset : up_to]:
             fold.take_all(decode_record(record))
-        self.store.write(0, fold.batch(smallest_body=1))
+        self.store.write(0, fold.batch(smallest_body=1, log_start=self.log_start))
 
     def consume(self, topic):
         return [] if topic in self.held else self.in_transit.pop(topic, [])

@@ -1,4 +1,4 @@
-"""Queues overflow a limit of a few messages. A connected client misses nothing, and other losses are counted (I23)."""
+"""Queues overflow a store of a few messages. Only a limit drops any, never for a connected client, and counts them."""
 
 import asyncio
 from collections import Counter
@@ -33,13 +33,20 @@ def limit():
 
 
 @pytest.fixture
-async def client(world, server, limit, monkeypatch):
+def is_cache():
+    """Whether the user has set no limit."""
+    return False
+
+
+@pytest.fixture
+async def client(world, server, limit, is_cache, monkeypatch):
     monkeypatch.setattr("coordinator.forwarding.overflows.INTERVAL", 0)
     monkeypatch.setattr("coordinator.forwarding.catch_up._SLICE", 7)
+    monkeypatch.setattr("coordinator.forwarding.ranges._SEARCHED", 40)
     world.store.close()
-    world.store = open_store(**server.fresh(), limits=Limits(limit))
+    world.store = open_store(**server.fresh(), limits=Limits(cached=limit) if is_cache else Limits(limit))
     world.move_partition()
-    return Client(world, limit)
+    return Client(world, limit, is_cache)
 
 
 class Client:
@@ -48,11 +55,11 @@ class Client:
     replay_lag = -1
     """Unless it is negative, a second generation of the router repeats each message after so many others."""
 
-    def __init__(self, world, limit):
+    def __init__(self, world, limit, is_cache):
         self.world, self.edge = world, Edge(world, max_queued=4)
         self.is_connected, self.sent, self.has_qos_2 = False, (), False
         self.plain, self.shared, self.acknowledged = [], [], Counter()
-        self.limit, self.queued = limit, []
+        self.limit, self.is_cache, self.queued = limit, is_cache, []
         self.owed_from = 0
         """Its connection must get all of `queued` from here on, whatever the store trims or counts."""
 
@@ -71,7 +78,7 @@ class Client:
             self.world.append(b"c", self.shared[-1], message(qos, f"1000001:{number}", GROUP))
 
     async def connect(self):
-        self.owed_from = max(len(self.queued) - self.limit, 0)
+        self.owed_from = 0 if self.is_cache else max(len(self.queued) - self.limit, 0)
         self.edge.open(receive_maximum=2, sent_at_qos_2=self.sent if self.has_qos_2 else ())
         self.edge.local.add(self.edge.client, GROUP, Subscription(2))
         self.edge.devices.attach(self.edge.client, self.sent)
@@ -132,6 +139,31 @@ async def test_an_offline_clients_loss_is_counted_whether_or_not_it_returns(clie
     if returns:
         await client.connect()
     assert (await client.dropped(), client.world.store.overflows(0)) == (30 - LIMIT, {})
+
+
+@pytest.mark.parametrize("cause", ["a new forwarder", "a silent edge"])
+@pytest.mark.parametrize(
+    "end", [{"lease_ms": 60_000, "next_offset": 6}, {"lease_ms": 0}], ids=["read", "lost"]
+)
+async def test_nothing_is_counted_while_acknowledgements_may_wait_in_an_uplink(client, cause, end):
+    world = client.world
+    await client.look()
+    await client.connect()
+    client.publish(LIMIT + 10)
+    await world.run()
+    world.held.add(TOPICS.attachments)
+    world.edges.clear()  # nothing of it arrives any more
+    world.uplink_end = 5
+    world.lease("gw1", lease_ms=60_000, next_offset=5)
+    if cause == "a new forwarder":
+        world.move_partition()
+    else:
+        world.forwarders[0].tick(asyncio.get_running_loop().time() + 31)
+        world.forwarders[0]._overflows._due_at = 0
+    assert await client.dropped() == 0
+    world.event(EventKind.ACKED, 0, 1, 2)
+    world.lease("gw1", **end)
+    assert await client.dropped() == 7
 
 
 @pytest.mark.integration
@@ -283,6 +315,7 @@ async def test_what_is_trimmed_between_an_offline_edges_connack_and_the_grant_ar
 @pytest.mark.integration
 @pytest.mark.parametrize("keeps_offsets", [True, False], ids=["offsets", "reload"])
 @pytest.mark.parametrize(("seed", "limit"), list(enumerate(LIMITS)))
+@pytest.mark.parametrize("is_cache", [False, True], ids=["limit", "cache"])
 async def test_a_connection_misses_nothing_and_the_rest_is_counted(client, seed, keeps_offsets, monkeypatch):
     """After a move, a backlog is reloaded if its edge has no offsets, because it is very long."""
     if not keeps_offsets:
@@ -322,9 +355,101 @@ async def test_a_connection_misses_nothing_and_the_rest_is_counted(client, seed,
         await client.leave()
     assert set(client.acknowledged.values()) == {1}
     assert [message for message in client.acknowledged if message in client.shared] == client.shared
-    of_companions = len(world.companions) * max(len(client.plain) - client.limit, 0)
+    of_companions = 0 if client.is_cache else len(world.companions) * max(len(client.plain) - client.limit, 0)
     assert await client.dropped() - of_companions == len(set(client.plain) - client.acknowledged.keys())
     assert client.world.store.overflows(0) == {}
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("is_cache", [True])
+@pytest.mark.parametrize("replay_lag", [-1, 3, 25])
+async def test_without_a_limit_each_visit_goes_on_where_the_last_has_ended(client, replay_lag, monkeypatch):
+    """The lag of 25 is longer than the look-back, so only the store's count reveals those duplicates."""
+    monkeypatch.setattr("coordinator.forwarding.searches._FIRST_SPAN", 1)
+    monkeypatch.setattr("coordinator.forwarding.searches._REPLAYED", 1)
+    store, client.replay_lag = client.world.store, replay_lag
+    client.publish(60, 2)
+    for _ in range(4):
+        assert await client.dropped() == 0
+        assert store.counts().messages == LIMIT
+        waiting, finished = store.waiting(0, "c"), len(client.acknowledged)
+        assert waiting.messages == 60 - finished
+        await client.connect()
+        await client.read(8)
+        await client.leave()
+        client.world.sink()
+        assert store.backlog(0, "c").overflow.owed_from >= finished
+    await client.connect()
+    await client.drain()
+    await client.leave()
+    assert (await client.dropped(), store.past_ttl, store.backlog(0, "c").overflow) == (0, 0, None)
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("is_cache", [True])
+async def test_repeated_acknowledgements_cost_no_owed_message(client):
+    client.publish(LIMIT + 3)
+    for _ in range(4):
+        client.world.sink()
+        client.world.event(EventKind.ACKED, 0)
+    client.take(client.plain[:1])
+    await client.dropped()
+    assert client.world.store.backlog(0, "c").overflow.unsettled == 0
+    await client.connect()
+    await client.drain()
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("is_cache", [True])
+@pytest.mark.parametrize("old", [10, 30 - LIMIT])
+async def test_trimmed_messages_past_their_time_to_live_are_counted_instead(client, old):
+    store = client.world.store
+    client.publish(30)
+    client.world.sink()
+    counted = store.expire_overflows(0, old)
+    await client.connect()
+    assert await client.edge.drain() == client.plain[old:]
+    await client.leave()
+    assert (await client.dropped(), counted + store.past_ttl) == (0, old)
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("is_cache", [False, True], ids=["limit", "cache"])
+@pytest.mark.parametrize("is_connected", [False, True])
+async def test_the_only_copy_of_a_message_stays_unless_a_limit_drops_it(client, is_connected, monkeypatch):
+    monkeypatch.setattr("coordinator.forwarding.loading.PAGE_BYTES", 1)
+    world = client.world
+    client.edge = Edge(world, "gw2", max_queued=1, max_bytes=1)
+    client.publish(LIMIT)
+    world.sink()
+    await world.run()
+    world.log_start = len(world.log)
+    if is_connected:
+        await client.connect()
+    client.publish(LIMIT + 2)
+    await client.dropped()  # which only trims the spared ones
+    dropped = await client.dropped()
+    if not is_connected:
+        await client.connect()
+    await client.drain()
+    assert dropped == (0 if is_connected or client.is_cache else LIMIT + 2)
+    assert list(client.acknowledged) == client.plain[dropped:]
+
+
+@pytest.mark.parametrize("is_cache", [True])
+async def test_a_long_search_holds_up_no_shorter_one(client):
+    world, edge = client.world, client.edge
+    client.publish(2 * LIMIT)
+    world.route(2_000, client_id="others")
+    world.route(2 * LIMIT, client_id="recent")
+    world.sink()
+    world.move_partition()
+    edge.open()
+    edge.open(client_id="recent")
+    away, recent = edge.devices._buffers.values()
+    while recent.backlog is None:
+        await world.run(1)
+    assert away.backlog is None
 
 
 async def test_a_fleet_with_trimmed_queues_shares_the_passes_over_the_log(client):

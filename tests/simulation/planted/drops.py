@@ -15,8 +15,8 @@ FAULTS = {
             )
         ],
         violates={Guarantee.DROPS},
-        needs=[{"devices", "hasty_clients"}, {"small_store"}],
-        seed=1,
+        needs=[{"devices", "hasty_clients", "backlogs"}, {"small_store"}],
+        seed=25,
     ),
     "counted-though-delivered": PlantedFault(
         invariant="I23",

@@ -140,13 +140,27 @@ FAULTS = {
         edits=[
             Edit(
                 "sluicemq.contracts.overflow:Overflow.shared",
-                "if self.shared_from is None else",
-                "if True else",
+                "if self.shared_from is None:",
+                "if True:",
             )
         ],
         violates={Guarantee.NO_LOSS},
         needs=[{"backlogs", "many_groups"}, {"small_store"}],
         seed=7,
+    ),
+    "cache-is-a-limit": PlantedFault(
+        invariant="I31",
+        description="`BacklogLoader` leaves out what the store has trimmed, although the user has set no limit.",
+        edits=[
+            Edit(
+                "coordinator.forwarding.loading:_search_overflow",
+                "if is_late or overflow.owed_from is not None:",
+                "if is_late:",
+            )
+        ],
+        violates={Guarantee.NO_LOSS},
+        needs=[{"devices", "backlogs"}, {"small_cache"}],
+        seed=134,
     ),
     "answers-before-queue": PlantedFault(
         invariant="I15",

@@ -55,7 +55,7 @@ def test_each_drop_is_counted_with_its_reason(sink):
     now = sink.clock.return_value
     sink.clock.return_value += 365 * DAY
     sink.destination.tidy(now)
-    assert sink.writer.progress.past_ttl == 0
+    assert sink.writer.progress.total.past_ttl == 0
     sink.destination.tidy(now + 31 * DAY)
     watched = SimpleNamespace(progress=sink.writer.progress, restarts=0), SimpleNamespace(lag={})
     assert {

@@ -8,7 +8,17 @@ from sluicemq.contracts.client_drops import shortened
 from sluicemq.contracts.overflow import Overflow
 from sluicemq.contracts.persisted_record import Event, EventKind
 from sluicemq.stores import Limits
-from tests.sluicemq.stores.rows import HEADERS, acked, batch_for, cleared, drop, message, received, write
+from tests.sluicemq.stores.rows import (
+    HEADERS,
+    acked,
+    batch_for,
+    cleared,
+    drop,
+    message,
+    offsets,
+    received,
+    write,
+)
 
 SHARED = (*HEADERS[:-1], ("filter", b"$share/g/t"))
 
@@ -89,6 +99,46 @@ def test_a_members_shared_messages_are_remembered_until_a_forwarder_has_checked_
     write(store, message(10))
     write(store, dropped(11, checked))
     assert 3 in store.overflows(0)["a"].shared
+
+
+@pytest.mark.parametrize("is_counted", [True, False])
+def test_what_a_cache_has_trimmed_is_queued_until_its_session_ends(reopen, is_counted):
+    store = reopen(Limits(cached=2))
+    expired = (("message-expiry", b"1"), ("published-at", b"1"), *HEADERS)
+    write(store, *map(message, range(5)))
+    write(store, message(5, headers=expired), message(6), acked(7, 0))
+    assert store.backlog(0, "a").overflow == Overflow(0, 4, 5, 4, owed_from=0)
+    assert (store.waiting(0, "a").messages, store.overflows(0)) == (5, {})
+    assert write(store, replace(cleared(8), is_counted=is_counted)) == 0
+    assert (store.discarded, store.backlog(0, "a").overflow) == (6 * is_counted, None)
+
+
+def test_a_limit_that_is_set_or_removed_later_applies_from_then_on(reopen):
+    cache, limited = reopen(Limits(cached=2)), reopen(Limits(messages=2))
+    write(cache, *map(message, range(4)))
+    write(limited, message(4))
+    assert drop(limited) == 3
+    write(cache, message(6))
+    assert cache.backlog(0, "a").overflow == Overflow(0, 3, 4, 1, owed_from=3)
+    assert (cache.expire_overflows(0, 3), cache.expire_overflows(0, 4), cache.expire_overflows(0, 5)) == (
+        0,
+        1,
+        0,
+    )
+
+
+@pytest.mark.parametrize("limits", [Limits(cached=2), Limits(messages=2)], ids=["cache", "limit"])
+def test_a_message_that_the_log_lacks_is_not_trimmed(reopen, limits):
+    store = reopen(limits)
+    write(store, message(0))
+    store.write(0, replace(batch_for(store, *map(message, range(1, 5))), log_start=1))
+    if limits.messages is None:
+        assert (offsets(store), store.backlog(0, "a").overflow) == ([0, 4], Overflow(1, 3, 3, 3, owed_from=1))
+    else:
+        assert (offsets(store), store.overflows(0)) == (
+            [0, 3, 4],
+            {"a": Overflow(0, 2, 2, 2, spared_below=1)},
+        )
 
 
 @pytest.mark.parametrize("is_counted", [True, False])

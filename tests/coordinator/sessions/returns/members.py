@@ -2,7 +2,7 @@
 
 from collections import defaultdict, deque
 from concurrent.futures import Future
-from itertools import count
+from itertools import batched, count
 from types import SimpleNamespace
 
 import pytest
@@ -211,6 +211,9 @@ class Members:
         for record in self.logs[topic][start:end]:
             if record.offset() >= self.log_starts[topic]:
                 yield record
+
+    def batches(self, *range_):
+        return map(list, batched(self.records(*range_), 3, strict=False))
 
     def starts(self, topic, _partitions):
         return {0: self.log_starts[topic]}
