@@ -38,7 +38,6 @@ class Logs:
             Log.SUBSCRIPTIONS: topics.subscriptions,
             Log.ACKNOWLEDGEMENTS: topics.persisted,
             Log.DISCARDS: topics.persisted,
-            Log.RETURNED_SHARES: topics.shares,
             Log.COMMAND_ANSWERS: topics.command_answers,
             Log.STATES: topics.states,
             Log.HISTORY: topics.historical,

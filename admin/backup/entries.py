@@ -7,7 +7,6 @@ import msgspec
 from sluicemq.contracts import persisted_record
 from sluicemq.contracts.retained_record import is_copy
 from sluicemq.contracts.session_event import StoredHistory, Subscription
-from sluicemq.contracts.shared_record import without_member
 
 Headers = list[tuple[str, bytes | None]]
 
@@ -89,7 +88,7 @@ class Queued(_Entry):
     @classmethod
     def of(cls, message: persisted_record.Message) -> Queued:
         """A routed record without its positions."""
-        headers = without_member(message.headers)[:-3]
+        headers = list(message.headers[:-3])
         return cls(message.topic, message.filter, message.value, headers, is_copy(message.source_partition))
 
 

@@ -20,7 +20,6 @@ from sluicemq.contracts.link.leases import Fence, Join, Leave
 from sluicemq.contracts.link.messages import Request
 from sluicemq.contracts.link.port import InboundMessage, Log
 from sluicemq.contracts.link.spooled import SPOOLED, unpack
-from sluicemq.contracts.routed_record import decode_route
 from sluicemq.contracts.session_event import (
     CommandGiven,
     ConnectionEnded,
@@ -179,8 +178,6 @@ def _checked(record: LogRecord, node: str) -> LogRecord:
                 or found.kind not in persisted_record.ACKNOWLEDGEMENTS
             ):
                 raise RecordError("not an acknowledgement")
-        case Log.RETURNED_SHARES:
-            decode_route(headers)
         case Log.STATES:
             state_record.validate_edge_state(node, key, value)
         case Log.HISTORY:

@@ -285,9 +285,8 @@ class Uplink(Source):
 
     def _passes_fence(self, record: LogRecord, *, has_lease: bool) -> bool:
         """Whether the record only cleans up after a superseded connection."""
-        if record.log is Log.SUBSCRIPTIONS:
-            return has_lease and record.value is None and self._is_clean_at(self.node, record.key)
-        return record.log is Log.RETURNED_SHARES
+        is_tombstone = record.log is Log.SUBSCRIPTIONS and record.value is None
+        return has_lease and is_tombstone and self._is_clean_at(self.node, record.key)
 
     def _fence(self, incarnation: str, fence: Fence, effects: Effects) -> None:
         """End a connection on the edge's behalf. All that it wrote before the fence has taken effect."""

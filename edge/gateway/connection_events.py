@@ -22,6 +22,7 @@ from edge.mqtt.events import (
     SubscribeReceived,
     UnsubscribeReceived,
 )
+from edge.mqtt.inflight import Delivery
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
@@ -152,20 +153,18 @@ class ConnectionEvents:
         if (tracer := connection.tracer) is not None:
             tracer.ended(connection, connection.core, event)
         self._drain_budget += self._draining.pop(connection, 0)
-        if connection.core.queued:  # a share group takes back its own, which have a tag
-            unsent = (
-                delivery
-                for delivery in connection.core.session.outbound.unfinished()
-                if not delivery.packet_id
-            )
-            self._counters.drop(
-                "dropped_disconnected",
-                connection.client_id,
-                sum(delivery.message.tag is None for delivery in unsent),
-            )
+        if connection.core.queued or connection.core.in_flight:
+            lost = sum(map(_ends_with_connection, connection.core.session.outbound.unfinished()))
+            if lost:
+                self._counters.drop("dropped_disconnected", connection.client_id, lost)
         if self._rates is not None:
             self._rates.ended(connection)
         if self._access is not None:
             self._access.ended(connection)
         self._sessions.ended(connection, event)
         self._clients.ended(connection, event)
+
+
+def _ends_with_connection(delivery: Delivery) -> bool:
+    """Whether it is unsent, or a share group's that has no queue to return from. That has the group as its tag."""
+    return not delivery.packet_id or (isinstance(delivery.message.tag, str) and not delivery.is_released)

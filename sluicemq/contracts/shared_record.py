@@ -117,14 +117,6 @@ def encode_dispatched(
     return found
 
 
-def without_member(headers: RecordHeaders) -> list[tuple[str, bytes | None]]:
-    """The headers of a dispatcher's record without the member, to be written to `tbmq.msg.shared` again."""
-    found = list(headers)
-    if _has_member(headers):
-        del found[-4]
-    return found
-
-
 def decode_member(headers: RecordHeaders) -> str:
     """The recipient of a record in `tbmq.msg.downlink.shared.<node>`.
 

@@ -9,6 +9,7 @@ import logging
 from array import array
 from bisect import bisect_left
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from operator import attrgetter
 
@@ -16,7 +17,6 @@ from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.drop_log import DropLog, count_dropped
 from edge.gateway.connections.held_messages import Condition, HeldMessages, Send
 from edge.gateway.connections.outgoing import outgoing_message
-from edge.gateway.delivery.share_returner import SharedRecord
 from edge.gateway.delivery.value_waits import ValueWaits
 from edge.gateway.matching.history import DeliveryPath
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
@@ -31,7 +31,6 @@ from edge.mqtt.events import DeliveryOutcome
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.reason_codes import ReasonCode
 from sluicemq.contracts import probe_record, publish_record, routed_record
-from sluicemq.contracts.application_shares import is_of_application_share
 from sluicemq.contracts.probe_record import ProbeAnswer
 from sluicemq.contracts.publish_record import PublishRecord
 from sluicemq.contracts.routed_record import Route
@@ -44,7 +43,6 @@ from sluicemq.telemetry.counters import Counters
 log = logging.getLogger(__name__)
 
 _ACCEPTED = (DeliveryOutcome.SENT, DeliveryOutcome.QUEUED)
-_LEAVING = (DeliveryOutcome.DROPPED_QUEUE_FULL, DeliveryOutcome.DROPPED_CLOSED)
 _SOURCES = 1_024  # a partition of `tbmq.msg.shared` has one at a time
 _OFFSETS = range(1 << 63)
 
@@ -91,7 +89,6 @@ class Fanout:
         counters: Counters,
         probe_answered: Callable[[ProbeAnswer], None],
         connected: Callable[[str], Connection | None],
-        requeue: Callable[[SharedRecord], None],
         order: LiveOrder[Connection],
         tracing: Tracing,
         value_waits: ValueWaits,
@@ -105,7 +102,6 @@ class Fanout:
             counters: The node's.
             probe_answered: Receives the router's answers to probes.
             connected: Looks up a client's connection.
-            requeue: Takes a message for a share group member that has left.
             order: Keeps retained and live messages from going backwards.
             tracing: The node's.
             value_waits: Keeps a value at QoS 0 behind the queued ones.
@@ -115,7 +111,6 @@ class Fanout:
         self._value_waits = value_waits
         self._count_queued = count_queued
         self._connected = connected
-        self._requeue = requeue
         self._share_repeats = ShareRepeats()
         self._overflowed: set[Connection] = set()  # and not yet disconnected
         self._local = local
@@ -217,26 +212,22 @@ class Fanout:
                 self._deliver(connection, merged.subscription, route, record, outgoing, merged.identifiers)
 
     def _take_shared(self, route: Route, value: bytes | None, headers: RecordHeaders) -> None:
-        """For one member of a group."""
+        """For one member of a group: at QoS 0, or at any QoS in a cluster without a session store."""
         if self._share_repeats.is_repeat(route.partition, route.offset):
             self._counters.repeated_records += 1
             return
         member = decode_member(headers)
         record = publish_record.decode(route.topic.encode(), value, headers)
-        shared = SharedRecord(route.filter, value, headers)
         connection = self._connected(member)
         subscription = None if connection is None else self._local.holders(route.filter).get(connection)
-        if (
-            connection is not None
-            and subscription is not None
-            # A member that has since reconnected with a persistent session is served from the log.
-            and not (connection.is_persistent and min(record.qos, subscription.qos))
-        ):
-            message = outgoing_message(record, self._now, shared)
+        if connection is not None and subscription is not None:
+            if connection.feed is not None and subscription.qos and record.qos:
+                subscription = replace(subscription, qos=0)  # as it was when the dispatcher chose this path
+            message = outgoing_message(record, self._now, route.filter)
             self._count_queued(message)
             self._deliver(connection, subscription, route, record, message, ())
-        elif record.qos and not is_of_application_share(route.partition):
-            self._requeue(shared)
+        elif record.qos:
+            self._counters.drop("dropped_disconnected", member)
         else:
             self._counters.unwanted_records += 1
 
@@ -321,7 +312,7 @@ class Fanout:
             self._counters.deliveries += 1
             connection.changed()
         else:
-            self._dropped(connection, outcome, outgoing.tag if qos else None)
+            self._dropped(connection, outcome)
 
     def _hold(
         self,
@@ -374,11 +365,8 @@ class Fanout:
         else:
             self._dropped(connection, outcome)
 
-    def _dropped(self, connection: Connection, outcome: DeliveryOutcome, tag: object = None) -> None:
-        if isinstance(tag, SharedRecord) and outcome in _LEAVING:
-            self._requeue(tag)
-        else:
-            count_dropped(self._counters, outcome, connection.client_id)
+    def _dropped(self, connection: Connection, outcome: DeliveryOutcome) -> None:
+        count_dropped(self._counters, outcome, connection.client_id)
         if outcome is DeliveryOutcome.DROPPED_QUEUE_FULL and connection not in self._overflowed:
             # Dropping it would break the QoS guarantee silently, so end the session.
             self._overflowed.add(connection)

@@ -7,7 +7,6 @@ from edge.gateway.connections.connection import Connection
 from edge.gateway.delivery.applications.applications import Applications
 from edge.gateway.delivery.applications.feed import Start
 from edge.gateway.delivery.devices.devices import Devices
-from edge.gateway.delivery.share_returner import ShareReturner
 from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
 from edge.gateway.subscriptions.writer import PendingWrites
 from edge.mqtt.inflight import Inbound, Session
@@ -25,12 +24,11 @@ class PersistentSessions:
         subscribing: NodeSubscriptions,
         devices: Devices | None,
         applications: Applications,
-        returning: ShareReturner,
         limits: ServerLimits,
     ) -> None:
         """`devices` is None if the cluster has no store."""
         self._subscribing = subscribing
-        self._returning = returning
+        self.leave = subscribing.leave
         self._limits = limits
         self._devices = devices
         self._applications = applications
@@ -50,19 +48,6 @@ class PersistentSessions:
             self._resume_application(connection, granted, ready)
         else:
             self._resume_device(devices, connection, granted, ready)
-
-    def leave(self, connection: Connection, is_persistent: bool, done: Callable[[], None]) -> None:
-        """Stop serving a connection's subscriptions, remove them unless the session persists, and call back.
-
-        By then, a clean session has returned its messages to their share groups. A persistent one's owner does that.
-        """
-
-        def left() -> None:
-            if not is_persistent:
-                self._returning.leave(connection)
-            done()
-
-        self._subscribing.leave(connection, is_persistent, left)
 
     def detach(self, connection: Connection, settled: Callable[[], None]) -> Sequence[int] | None:
         """Stop a connection's feed, and call back when its acknowledgements are written.

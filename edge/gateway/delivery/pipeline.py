@@ -13,7 +13,6 @@ from edge.gateway.delivery.devices.streams import Streams
 from edge.gateway.delivery.fanout import Fanout
 from edge.gateway.delivery.persistent_sessions import PersistentSessions
 from edge.gateway.delivery.read_ahead import DeliveryMemory
-from edge.gateway.delivery.share_returner import ShareReturner
 from edge.gateway.delivery.value_waits import ValueWaits
 from edge.gateway.limits.client_rates import open_rates
 from edge.gateway.matching.local import LocalSubscriptions
@@ -42,16 +41,13 @@ class DeliveryPipeline:
         probe_answered: Callable[[ProbeAnswer], None],
     ) -> None:
         config = context.config
-        link = context.link
         counters = context.counters
-        returning = ShareReturner(link, counters)
         fanout = Fanout(
             local,
             deduplication,
             counters,
             probe_answered,
             registry.connected,
-            returning.requeue_record,
             order,
             tracing,
             ValueWaits(barrier),
@@ -68,9 +64,7 @@ class DeliveryPipeline:
         if devices is not None:
             subscribing.share_claims.open_queue = devices.open_clean
         self._applications = Applications(context, local, deduplication, session_events, memory)
-        self.sessions = PersistentSessions(
-            subscribing, devices, self._applications, returning, config.mqtt_limits
-        )
+        self.sessions = PersistentSessions(subscribing, devices, self._applications, config.mqtt_limits)
         self.rates = open_rates(config)
 
     async def stop(self) -> None:

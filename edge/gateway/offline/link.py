@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Callable, Collection, Sequence
-from functools import partial
 from itertools import count
 from typing import override
 
@@ -29,7 +28,6 @@ class SpoolingLink(RemoteLink):
         self._loop = asyncio.get_running_loop()
         self._unsent = count(-1, -1)  # keys of queries that have no sequence number in this incarnation
         self._fenced: Collection[str] = ()
-        self._returned: list[Callable[[], None]] = []
 
     def begin(self, incarnation: str) -> SpoolingUplink:
         """Begin an incarnation. The caller sends `Join` next, and starts and closes the uplink."""
@@ -71,8 +69,6 @@ class SpoolingLink(RemoteLink):
     ) -> None:
         if self._incarnation and connection_id not in self._fenced:
             self._uplink.append(log, key, value, headers, done, connection_id)
-        elif log is Log.RETURNED_SHARES:  # no other node has these messages
-            self._returned.append(partial(self.append, log, key, value, headers, done))
         elif done is not None and log not in BEST_EFFORT:
             self._loop.call_soon(done, FENCED)
 
@@ -91,7 +87,3 @@ class SpoolingLink(RemoteLink):
     def _begin_epoch(self, epoch: int) -> None:
         self.served.set()  # even the first coordinator has missed requests, so `CoordinatorChanged` is due
         super()._begin_epoch(epoch)
-        returned = self._returned
-        self._returned = []
-        for append in returned:
-            append()

@@ -44,7 +44,9 @@ class ShareClaims:
         kind = kind_of(connection)
         claims = asyncio.gather(*(self._claim(connection, group) for group in new))
         is_ready = await self._prepare_clean(connection, new) if new and kind == NODE_KIND else True
-        rejected = {group: reason for group, reason in zip(new, await claims, strict=True) if reason}
+        rejected: dict[str, int] = {
+            group: reason for group, reason in zip(new, await claims, strict=True) if reason
+        }
         rejected |= await self._registry.shares.prepare(
             group for group in groups if kind == APPLICATION_KIND and group not in rejected
         )

@@ -27,7 +27,6 @@ class Log(StrEnum):
     ACKNOWLEDGEMENTS = "acknowledgement"
     DISCARDS = "discard"
     """Events for messages that the edge dropped. Always fenced: another connection may want those."""
-    RETURNED_SHARES = "returned"
     COMMAND_ANSWERS = "command-answer"
     STATES = "state"
     HISTORY = "history"

@@ -2,11 +2,13 @@
 
 import asyncio
 from contextlib import asynccontextmanager
+from unittest.mock import AsyncMock
 
 import pytest
 
 from admin.stack.embedded import StackOptions
 from coordinator.shares.applications.service import ApplicationShares
+from edge.gateway.subscriptions.share_claims import ShareClaims
 from edge.mqtt.packets import Subscribe, Subscription
 from edge.mqtt.properties import Properties
 from sluicemq.contracts.kafka_topics import KafkaTopics
@@ -113,6 +115,17 @@ async def test_what_was_sent_at_qos_1_returns_although_the_member_has_had_qos_2(
         await worker.leave()
     await check_gets(other, JOBS)
     assert dropped == []
+
+
+async def test_without_a_store_a_leaving_members_jobs_are_counted(stack, monkeypatch):
+    counted = []
+    monkeypatch.setattr(ShareClaims, "_prepare_clean", AsyncMock(return_value=True))  # so it gets no queue
+    monkeypatch.setattr(
+        Counters, "drop", lambda _, counter, _name, count=1: counted.extend([counter] * count)
+    )
+    async with busy_worker(stack, "gw2", "clean", 1, expiry=0) as worker:
+        await worker.leave()
+    assert counted == ["dropped_disconnected"] * 10
 
 
 @pytest.mark.parametrize("kind", ["app"])

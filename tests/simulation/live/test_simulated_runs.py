@@ -22,6 +22,7 @@ SCRIPTS = (
     "tests/simulation/live/scripted.py",
     "tests/simulation/live/scripted_late_writes.py",
     "tests/simulation/live/scripted_delays.py",
+    "tests/simulation/live/scripted_shares.py",
 )
 SCRIPTS_WITH_OWN_STACK = "tests/simulation/live/scripted_values.py"
 OUTSIDE_TENANTS = (

@@ -22,7 +22,6 @@ from sluicemq.contracts.shared_record import (
     is_group,
     is_of_dispatcher,
     new_stable_source,
-    without_member,
 )
 from sluicemq.formats.errors import RecordError
 
@@ -45,7 +44,6 @@ def test_a_member_is_named_before_the_routed_headers() -> None:
     written = encode_headers([*PUBLISHED, *ROUTED], 2, 41, "é")
     assert written[2] == ("member", "é".encode())
     assert decode_member(written) == "é"
-    assert without_member(written) == encode_headers([*PUBLISHED, *ROUTED], 2, 41)
     # It comes back to its group and goes to another member.
     assert encode_headers(written, 2, 42, "b") == encode_headers([*PUBLISHED, *ROUTED], 2, 42, "b")
 
@@ -54,7 +52,6 @@ def test_a_publisher_cannot_name_a_member() -> None:
     forged = [*PUBLISHED, ("member", b"x")]
     with pytest.raises(RecordError, match="member"):
         decode_member([*forged, *ROUTED])
-    assert without_member([*forged, *ROUTED]) == [*forged, *ROUTED]
     assert encode_headers([*forged, *ROUTED], 0, 0, "b")[:4] == [*forged, ("member", b"b")]
 
 

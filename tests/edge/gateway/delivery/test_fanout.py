@@ -100,7 +100,6 @@ class Setting:
             self.counters,
             lambda _: None,
             lambda _: None,
-            lambda _: None,
             LiveOrder(),
             self.tracing,
             ValueWaits(Mock()),

@@ -29,10 +29,9 @@ class Resuming:
             attach=lambda *_: self.done.append("attached"),
         )
         parts: Any = {
-            "subscribing": SimpleNamespace(resume=self._serve),
+            "subscribing": SimpleNamespace(resume=self._serve, leave=None),
             "devices": feeding,
             "applications": feeding,
-            "returning": None,
             "limits": ServerLimits(),
         }
         connection: Any = SimpleNamespace(
