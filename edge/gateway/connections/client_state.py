@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from edge.gateway.connections.rate_limits import DeliveryLimit, RateLimit
 from edge.gateway.connections.session_handle import SessionHandle
+from edge.gateway.matching.value_order import ValueOrder
 from sluicemq.contracts.login import NO_LOGIN
 from sluicemq.contracts.will_record import Will
 from sluicemq.formats.headers import Headers
@@ -15,7 +16,6 @@ if TYPE_CHECKING:
     from edge.gateway.connections.held_messages import HeldMessages
     from edge.gateway.matching.history import SubscriptionHistory
     from edge.gateway.matching.move import Move
-    from edge.gateway.matching.value_order import ValueOrder
     from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
     from sluicemq.identity.rules import Permissions
 
@@ -163,3 +163,9 @@ class ClientState:
         """Update `incoming` after one of its parts has changed."""
         rates = self.own_rate or self.client_rate, self.tenant_rate, self.total_rate
         self.incoming = tuple(filter(None, rates))
+
+
+def value_order_of(client: ClientState) -> ValueOrder:
+    """A client's, which it gets with its first message that has RETAIN."""
+    client.value_order = client.value_order or ValueOrder()
+    return client.value_order

@@ -13,6 +13,7 @@ from dataclasses import replace
 from functools import partial
 from operator import attrgetter
 
+from edge.gateway.connections.client_state import value_order_of
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.drop_log import DropLog, count_dropped
 from edge.gateway.connections.held_messages import Condition, HeldMessages, Send
@@ -21,7 +22,6 @@ from edge.gateway.delivery.value_waits import ValueWaits
 from edge.gateway.matching.history import DeliveryPath
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.gateway.matching.overlaps import Overlaps, at_highest_qos, together
-from edge.gateway.matching.value_order import value_order_of
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.retained.order import LiveOrder
 from edge.gateway.tracing.tracer import Tracer

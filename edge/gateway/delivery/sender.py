@@ -9,6 +9,7 @@ from functools import partial
 
 from msgspec import structs
 
+from edge.gateway.connections.client_state import value_order_of
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.drop_log import count_dropped
 from edge.gateway.connections.unsent import WRITE_BYTES
@@ -20,7 +21,6 @@ from edge.gateway.delivery.taken_ids import TakenIds
 from edge.gateway.matching.history import DeliveryPath, SubscriptionHistory
 from edge.gateway.matching.local import FindSubscriptions, Subscription
 from edge.gateway.matching.overlaps import together
-from edge.gateway.matching.value_order import value_order_of
 from edge.mqtt.errors import LocalProtocolError
 from edge.mqtt.events import DeliveryOutcome
 from edge.mqtt.message import OutgoingMessage

@@ -6,9 +6,10 @@ A value is a message that was published with RETAIN. `ValueOrder` explains a per
 import asyncio
 from functools import partial
 
+from edge.gateway.connections.client_state import value_order_of
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.held_messages import Condition
-from edge.gateway.matching.value_order import ValueOrder, value_order_of
+from edge.gateway.matching.value_order import ValueOrder
 from edge.gateway.subscriptions.queue_barrier import QueueBarrier
 from sluicemq.contracts.routed_record import Route
 

@@ -256,7 +256,7 @@ class SubscriptionHistory:
         for (path, partition), offsets in self._taken.items():
             if path is DeliveryPath.LOG and offsets:
                 highest[partition] = max(highest.get(partition, -1), offsets.max())
-        taken = [(by_log, partition, offset) for by_log, partition, offset in self._bounds if not by_log]
+        taken = [bound for bound in self._bounds if bound[0] is DeliveryPath.DOWNLINK.value]
         taken += [(True, partition, offset) for partition, offset in highest.items()]
         changes = tuple(map(self._stored, self.changes))
         return StoredHistory(self.changes[-1].at_ms, changes, tuple(sorted(taken)))

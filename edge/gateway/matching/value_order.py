@@ -8,8 +8,6 @@ So the router writes every value to the downlink too, which therefore has their 
 log has sent those before it. If the log is ahead instead, and has sent a newer value of its topic, it is left out.
 """
 
-from edge.gateway.connections.client_state import ClientState
-
 _MOST_AHEAD = 256  # topics; a downlink that is further behind the log drops its values as too slow
 
 
@@ -71,9 +69,3 @@ class ValueOrder:
     def is_too_late(self, partition: int, offset: int) -> bool:
         """Whether the log is so far ahead of this value that `is_replaced` cannot tell."""
         return offset < self._floors.get(partition, -1)
-
-
-def value_order_of(client: ClientState) -> ValueOrder:
-    """A client's, which it gets with its first value."""
-    client.value_order = client.value_order or ValueOrder()
-    return client.value_order

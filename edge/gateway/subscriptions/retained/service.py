@@ -13,10 +13,10 @@ from weakref import WeakValueDictionary
 
 from msgspec.structs import replace
 
+from edge.gateway.connections.client_state import value_order_of
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.held_messages import HeldMessages
 from edge.gateway.matching.local import LocalSubscriptions
-from edge.gateway.matching.value_order import value_order_of
 from edge.gateway.subscriptions.retained.copies import Copies
 from edge.gateway.subscriptions.retained.order import LiveOrder
 from edge.gateway.subscriptions.retained.reading import FilterLookup, Holder, Paging, Reading, release_held
