@@ -77,7 +77,7 @@ class Commits:
         for effects in decided.values():
             for sequence, record in effects.subscriptions:
                 topic, partition = self._logs.destination(record.log, record.key)
-                records.append(Record(topic, record.key, record.value, partition=partition))
+                records.append(Record(topic, record.key, record.value, record.headers, partition))
                 senders.append((effects.results, sequence))
         for (results, sequence), outcome in zip(senders, self._plain.try_all(records), strict=True):
             if isinstance(outcome, KafkaError):

@@ -43,7 +43,8 @@ class PublishDecision:
         """
         if message.topic.startswith(DELAYED_PREFIX):
             return self._delay(message, can_wait=can_wait)
-        if not message.retain:  # [MQTT-3.3.1-8]
+        came_with_retain = message.retain
+        if not came_with_retain:  # [MQTT-3.3.1-8]
             return _new_tuple(Prepared, (message, routes, None, None, version))
         if not self.retention.admit(message, can_wait=can_wait):
             return RETAINED_QUOTA_EXCEEDED

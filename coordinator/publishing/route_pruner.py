@@ -41,7 +41,11 @@ class RoutePruner:
         if not self._is_busy:
             log.warning("A message matches too many new subscriptions; the router has to load them first")
         self._awaiting_room.append(retry)
-        self.request(self._routes.older_half())
+        if any(versions := self._routes.older_half()):
+            self.request(versions)
+        elif not self._is_busy:
+            self._routes.drop_held()
+            asyncio.get_running_loop().call_soon(self._resume)
 
     def request(self, versions: Sequence[int]) -> None:
         """Try to prune the routes before these offsets of the subscription log. The caller retries."""

@@ -17,6 +17,7 @@ from sluicemq.contracts.session_census import Census
 from sluicemq.contracts.session_event import APPLICATION, ConnectionEnded, ConnectRequested, SessionEvent
 from sluicemq.contracts.shared_record import is_group
 from sluicemq.contracts.subscription_record import SEPARATOR
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.errors import RecordError
 from sluicemq.kafka_io import Message
 from sluicemq.kafka_io.batches import draining
@@ -39,6 +40,8 @@ class OwnedPartition:
         self.records = ownership.records
         self.next_offset = takeover.resume_offset(takeover.committed.offset, may_replay=False)
         """The first event that has not been applied."""
+        self.confirmed_at_ms = epoch_ms()
+        """When this owner last proved that it has the partition: its load, or the start of its latest commit."""
         self.losses: dict[Process, Loss] = {}
         self.deferred: list[Effect] = []
         self._tombstones_seen = 0

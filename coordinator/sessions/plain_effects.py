@@ -12,6 +12,7 @@ from sluicemq.contracts import subscription_record
 from sluicemq.contracts.kafka_topics import KafkaTopics, subscription_partition
 from sluicemq.contracts.session_subscriptions import record_of
 from sluicemq.contracts.shared_record import is_group
+from sluicemq.formats.headers import Headers
 from sluicemq.kafka_io import Kafka, KafkaError
 from sluicemq.kafka_io.writing import Record, Writer
 
@@ -27,13 +28,16 @@ class PlainEffects:
         self._writer = Writer(kafka)
         self._writer.connect(topics.subscriptions)
 
-    def write(self, effects: Iterable[Effect]) -> None:
+    def write(self, effects: Iterable[Effect], confirmed_at_ms: int) -> None:
         """Write the non-transactional effects, and wait until they are durable.
 
         Raises:
             KafkaException: Kafka did not acknowledge them in time.
         """
-        records = [self._record(effect) for effect in effects if isinstance(effect, Unsubscribe | Subscribe)]
+        headers = subscription_record.encode_headers(confirmed_at_ms)
+        records = [
+            self._record(effect, headers) for effect in effects if isinstance(effect, Unsubscribe | Subscribe)
+        ]
         if not records:
             return
         for outcome in self._writer.try_all(records):
@@ -44,7 +48,7 @@ class PlainEffects:
         """Disconnect."""
         self._writer.close()
 
-    def _record(self, effect: Unsubscribe | Subscribe) -> Record:
+    def _record(self, effect: Unsubscribe | Subscribe, headers: Headers) -> Record:
         value = None
         if isinstance(effect, Subscribe):
             is_online = not is_group(effect.subscription.filter)  # only group members can be offline
@@ -57,4 +61,4 @@ class PlainEffects:
             filter = effect.filter
         key = subscription_record.encode_key(effect.client_id, filter)
         partition = subscription_partition(filter, self._partitions)
-        return Record(self._topics.subscriptions, key, value, partition=partition)
+        return Record(self._topics.subscriptions, key, value, headers, partition)

@@ -37,6 +37,7 @@ from sluicemq.contracts.kafka_topics import MAX_SESSION_RECORD_BYTES, KafkaTopic
 from sluicemq.contracts.persisted_record import EventKind
 from sluicemq.contracts.session_event import APPLICATION, Granted, SessionAnswer
 from sluicemq.contracts.session_subscriptions import portions_of
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.kafka_io import KafkaError, KafkaException, Producer, TopicPartition
 from sluicemq.kafka_io.clients import new_producer
 from sluicemq.kafka_io.groups.role import GroupBatch
@@ -85,8 +86,9 @@ class Transactions:
         doomed = self._removal.prepare(decided)
         effects = [effect for _, some in decided for effect in some if type(effect) is not PublishPresence]
         changes = [effect.change for _, some in decided for effect in some if type(effect) is PublishPresence]
-        self._plain.write(effects)
-        responses = [response for effect in effects for response in self._responses(effect)]
+        now_ms = epoch_ms()
+        self._plain.write(effects, max(owned.confirmed_at_ms for owned, _ in decided))
+        responses = [response for effect in effects for response in self._responses(effect, now_ms)]
         unavailable = self._destinations.unavailable(topic for topic, _, _ in responses)
         sent = [response for response in responses if response[0].name not in unavailable]
         returns = [effect for effect in effects if isinstance(effect, Return)]
@@ -114,6 +116,8 @@ class Transactions:
                 self._presence.write(transaction, presence)
 
         batch.commit([self._offset(owned) for owned, _ in decided], write)
+        for owned, _ in decided:
+            owned.confirmed_at_ms = now_ms
         self._count(returns)
         for topic, key, value in responses:
             if topic.name in unavailable:
@@ -178,11 +182,12 @@ class Transactions:
             key = effect.client_id.encode()
             transaction.produce(self._topics.removed_applications, value, key, partition=partition)
 
-    def _responses(self, effect: Effect) -> Iterator[_Response]:
+    def _responses(self, effect: Effect, now_ms: int) -> Iterator[_Response]:
         topics = self._topics
         if isinstance(effect, Answer):
             topic = node_topic(topics, effect.node, KafkaTopics.session_responses)
-            for answer in parts_of(effect.answer):
+            whole = replace(effect.answer, at_ms=now_ms) if type(effect.answer) is Granted else effect.answer
+            for answer in parts_of(whole):
                 yield topic, effect.client_id.encode(), session_event.encode(answer)
         elif isinstance(effect, Disconnect):
             topic = node_topic(topics, effect.node, KafkaTopics.disconnects)

@@ -1,10 +1,11 @@
 """The node that each subscription names. A tombstone has only a key, so this is how its node is found."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 _BUCKETS = 1 << 16
 _END, _AT = b"\xff", b"\xfe"  # neither occurs in UTF-8
+_UNKNOWN = (b"", b"", b"")
 
 
 class Location(NamedTuple):
@@ -14,14 +15,15 @@ class Location(NamedTuple):
     is_clean: bool
     bypasses_log: bool = False
     """Whether it is a persistent session's at QoS 0, which gets QoS 1 and 2 messages by the downlink."""
+    is_application: bool = False
 
 
 class Locations:
     """A map from UTF-8 record keys to locations. The event loop changes it; any thread may call `get`.
 
     It can cover the whole cluster, so it avoids an object per entry, which would triple its size. Each hash bucket is
-    one immutable string: `_END`, then for each entry the key, `_AT`, the checksum of the record's value, `_AT`, the
-    location's number and `_END`.
+    one immutable string: `_END`, then for each entry the key, `_AT`, the checksum of the record's value, `_AT`, its
+    `granted-at`, `_AT`, the location's number and `_END`.
     """
 
     def __init__(self) -> None:
@@ -32,27 +34,34 @@ class Locations:
 
     def get(self, key: bytes) -> Location | None:
         """A subscription's location. The key may be any bytes."""
-        return self._locations.get(self._entry(key)[1])
+        return self._locations.get(self._entry(key)[2])
 
     def has(self, key: bytes, node: str, checksum: int) -> bool:
         """Whether a subscription is at a node, and its record's value has this checksum."""
-        found, number = self._entry(key)
+        found, _, number = self._entry(key)
         return found == b"%x" % checksum and self._locations[number].node == node
 
-    def replace(self, key: bytes, location: Location | None, checksum: int = 0) -> Location | None:
+    def granted_at(self, key: bytes) -> int:
+        """The time in a subscription's record; 0 if it has none, or for an unknown key."""
+        return int(self._entry(key)[1] or b"0", 16)
+
+    def replace(
+        self, key: bytes, location: Location | None, checksum: int = 0, granted_at_ms: int = 0
+    ) -> Location | None:
         """Set or delete a subscription's location; returns the previous one."""
         index = hash(key) % _BUCKETS
         previous = None
         bucket, found, rest = self._buckets[index].partition(_END + key + _AT)
         if found:
-            number, _, rest = rest.partition(_AT)[2].partition(_END)
+            entry, _, rest = rest.partition(_END)
+            number = entry.rpartition(_AT)[2]
             bucket = bucket + _END + rest
             previous = self._locations[number]
             if bucket.find(_AT + number + _END) < 0:
                 self._occupied[number][index // 8] &= ~(1 << index % 8)
         if location is not None:
             number = self._numbers.get(location) or self._register(location)
-            bucket += key + _AT + b"%x" % checksum + _AT + number + _END
+            bucket += _AT.join((key, b"%x" % checksum, b"%x" % granted_at_ms, number)) + _END
             self._occupied[number][index // 8] |= 1 << index % 8
         self._buckets[index] = bucket
         return previous
@@ -65,13 +74,12 @@ class Locations:
                 for before in self._buckets[index].split(_AT + number + _END)[:-1]:
                     yield before.rpartition(_END)[2].partition(_AT)[0]
 
-    def _entry(self, key: bytes) -> tuple[bytes, bytes]:
-        """The checksum and the location's number; both are empty for an unknown key."""
+    def _entry(self, key: bytes) -> Sequence[bytes]:
+        """The checksum, the time and the location's number; all are empty for an unknown key."""
         if _END in key or _AT in key:
-            return b"", b""
+            return _UNKNOWN
         rest = self._buckets[hash(key) % _BUCKETS].partition(_END + key + _AT)[2]
-        checksum, _, number = rest.partition(_END)[0].partition(_AT)
-        return checksum, number
+        return rest.partition(_END)[0].split(_AT) if rest else _UNKNOWN
 
     def _register(self, location: Location) -> bytes:
         number = self._numbers[location] = b"%x" % len(self._numbers)

@@ -54,6 +54,7 @@ class PendingRoutes:
         self._targets: dict[str, dict[str, dict[str, int]]] = {}
         self._rows: dict[str, dict[str, bytes]] = {}  # the same, encoded on demand
         self._shapes: Counter[Shape] = Counter()
+        self._held: Counter[tuple[str, Target]] = Counter()
         # partition -> (offset, filter, target), ascending
         self._by_age: dict[int, deque[tuple[int, str, Target]]] = {}
         self._headers: dict[tuple[str, bool, bool], tuple[str, bytes] | None] = {}
@@ -107,6 +108,24 @@ class PendingRoutes:
         nodes[node] = offset
         self._by_age.setdefault(partition, deque()).append((offset, filter, (kind, node)))
 
+    def hold(self, partition: int, offset: int, filter: str, target: Target) -> None:
+        """`add` a route that the log has lost by mistake. No table will have it, so it is not pruned."""
+        self._held[filter, target] += 1
+        self.add(partition, offset, filter, target[1], target[0])
+
+    def release(self, partition: int, offset: int, filter: str, target: Target) -> None:
+        """End a `hold`, because the log is right again from this offset on."""
+        if (holds := self._held.pop((filter, target), 0)) > 1:
+            self._held[filter, target] = holds - 1
+        self.add(partition, offset, filter, target[1], target[0])
+
+    def drop_held(self) -> None:
+        """The last resort, if the held routes alone do not fit into a record."""
+        for filter, (kind, node) in self._held:
+            if node in self._targets.get(filter, {}).get(kind, ()):
+                self._drop(filter, kind, node)
+        self._held.clear()
+
     def end(self, client_id: str, filter: str) -> None:
         """Forget the routes to this client alone: its subscription to this filter has ended, or is replaced."""
         targets = self._targets.get(filter, {})
@@ -147,8 +166,9 @@ class PendingRoutes:
         while rows and rows[0][0] < version and most > 0:
             most -= 1
             offset, filter, (kind, node) = rows.popleft()
-            # Else it has ended, or a newer record of the same route follows.
-            if self._targets.get(filter, {}).get(kind, {}).get(node) == offset:
+            # It may have ended, or a newer record of the same route may follow.
+            is_newest = self._targets.get(filter, {}).get(kind, {}).get(node) == offset
+            if is_newest and (filter, (kind, node)) not in self._held:
                 self._drop(filter, kind, node)
         self.snapshot()
 

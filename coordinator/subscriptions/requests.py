@@ -20,6 +20,7 @@ from sluicemq.contracts.link.subscriptions import (
     key_batches,
 )
 from sluicemq.contracts.shared_record import is_group
+from sluicemq.contracts.subscription_record import encode_headers
 
 _TOMBSTONES = 2_000  # in flight for one node, so that its restart does not block the event loop (I14)
 
@@ -66,7 +67,8 @@ class SubscriptionRequests:
             self._when_current(partial(self._compare, peer.node, expected, answer))
             return
         # No barrier: a contradiction that has not been read yet will be reported when it is.
-        found = ((key, self._state.locations.get(key)) for key in query.keys)
+        state = self._state
+        found = ((key, None if key in state.overwritten else state.locations.get(key)) for key in query.keys)
         answer(SubscriptionsContradicted([key for key, at in found if at is None or at.node != peer.node]))
 
     def _compare(self, node: str, expected: list[tuple[bytes, int]], answer: Answer) -> None:
@@ -91,7 +93,8 @@ class SubscriptionRequests:
                 self._delete_next(peer, keys, answer)
 
         for key in batch:
+            headers = encode_headers(self._state.locations.granted_at(key))  # its client may be moving
             self._state.locations.replace(key, None)  # the node needs no notification of these
-            self._logs.append(Log.SUBSCRIPTIONS, key, None, done=written)
+            self._logs.append(Log.SUBSCRIPTIONS, key, None, headers, written)
         if not batch:
             answer(LeftoversRemoved())

@@ -2,6 +2,7 @@
 
 import logging
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 
 from coordinator.subscriptions.baseline import Baseline
 from coordinator.subscriptions.groups import ShareGroups
@@ -10,14 +11,18 @@ from coordinator.subscriptions.pending_routes import PendingRoutes
 from sluicemq.contracts import subscription_record
 from sluicemq.contracts.link.subscriptions import checksum_of
 from sluicemq.contracts.route_table import routes_of
+from sluicemq.contracts.session_event import Subscription
+from sluicemq.contracts.session_subscriptions import record_of
 from sluicemq.contracts.subscription_record import (
+    APPLICATION_KIND,
     CLAIM_KIND,
+    DEVICE_KIND,
     HELD,
     NODE_KIND,
     SubscriptionRecord,
     node_of_plain_device,
 )
-from sluicemq.formats.errors import RecordError
+from sluicemq.formats.errors import RecordError, TopicError
 from sluicemq.formats.topics import EXCLUSIVE_PREFIX, is_exclusive
 from sluicemq.kafka_io import Message
 from sluicemq.kafka_io.batches import last_per_key, offset_of
@@ -26,6 +31,10 @@ from sluicemq.telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 
+_CLOCKS_MS = (
+    1_000  # by which two owners' clocks may differ; a lost node's grant is seconds older than the next
+)
+_NO_CHECKSUM = -1
 _CLAIM = subscription_record.encode_key("", EXCLUSIVE_PREFIX)
 
 
@@ -81,11 +90,21 @@ class SubscriptionState:
         self.locations = Locations()
         self.baseline = Baseline()
         """Set it before the first record."""
+        self.overwritten: dict[bytes, SubscriptionRecord] = {}
+        """By key, what routing needs of each subscription that a late record has replaced in the log."""
         self._counters = counters
 
-    def apply(self, partition: int, offset: int, key: bytes, value: bytes | None) -> str | None:
+    def apply(
+        self, partition: int, offset: int, key: bytes, value: bytes | None, granted_at_ms: int | None = None
+    ) -> str | None:
         """Apply the next record; returns the node that loses the subscription by it, if any."""
         self.pending.advance(partition, offset + 1)
+        if granted_at_ms is not None and granted_at_ms < self.locations.granted_at(key) - _CLOCKS_MS:
+            self._add_routes_anyway(partition, offset, key, value)
+            return self._outlast(partition, offset, key)
+        if (restored := self.overwritten.pop(key, None)) is not None:
+            for target in routes_of(restored):
+                self.pending.release(partition, offset, restored.filter, target)
         if value is None:
             return self._delete(key)
         is_routed = self.baseline.covers(partition, offset)
@@ -105,13 +124,43 @@ class SubscriptionState:
         if subscribed_filter.startswith("$"):  # a share group or a claim
             self.groups.put(record)
             self.claims.read(record.client_id, subscribed_filter, record.qos)
-        return self._locate(key, record, checksum_of(value))
+        return self._locate(key, record, checksum_of(value), granted_at_ms or 0)
 
-    def _locate(self, key: bytes, record: SubscriptionRecord, checksum: int) -> str | None:
+    def _add_routes_anyway(self, partition: int, offset: int, key: bytes, value: bytes | None) -> None:
+        """If a record only seems late, because of a wrong clock, its client must still miss nothing."""
+        with suppress(RecordError):  # also a tombstone
+            record = subscription_record.decode(key, value or b"")
+            for kind, target in routes_of(record):
+                self.pending.add(partition, offset, record.filter, target, kind)
+
+    def _outlast(self, partition: int, offset: int, key: bytes) -> str | None:
+        """Keep a subscription despite a late record of the client's earlier connection, or of a former owner.
+
+        The router and compaction do take that record. So messages carry the routes until the subscription's node has
+        written it again, however long its link needs for that.
+        """
+        location = self.locations.get(key)
+        if location is None or key in self.overwritten:
+            return None
+        self.locations.replace(key, location, _NO_CHECKSUM, self.locations.granted_at(key))
+        client_id, filter = subscription_record.decode_key(key)
+        persistent_kind = APPLICATION_KIND if location.is_application else DEVICE_KIND
+        kind = NODE_KIND if location.is_clean else persistent_kind
+        wanted = Subscription(filter, qos=0 if location.bypasses_log else 1)
+        with suppress(TopicError):  # another producer's key, which names no valid group
+            record = self.overwritten[key] = record_of(client_id, location.node, wanted, kind)
+            for target in routes_of(record):
+                self.pending.hold(partition, offset, record.filter, target)
+        return location.node
+
+    def _locate(
+        self, key: bytes, record: SubscriptionRecord, checksum: int, granted_at_ms: int
+    ) -> str | None:
         is_clean = record.kind in (NODE_KIND, CLAIM_KIND)  # neither outlives its node
         bypasses_log = not (is_clean or record.qos or record.share_group)
-        location = Location(record.node, is_clean, bypasses_log) if record.online else None
-        return self._move(key, location, checksum)
+        is_application = record.kind == APPLICATION_KIND
+        location = Location(record.node, is_clean, bypasses_log, is_application) if record.online else None
+        return self._move(key, location, checksum, granted_at_ms)
 
     def _delete(self, key: bytes) -> str | None:
         try:
@@ -123,8 +172,10 @@ class SubscriptionState:
         self.pending.end(client_id, filter)
         return self._move(key, None)
 
-    def _move(self, key: bytes, location: Location | None, checksum: int = 0) -> str | None:
-        previous = self.locations.replace(key, location, checksum)
+    def _move(
+        self, key: bytes, location: Location | None, checksum: int = 0, granted_at_ms: int = 0
+    ) -> str | None:
+        previous = self.locations.replace(key, location, checksum, granted_at_ms)
         if location and location.bypasses_log:
             self.pending.bypassing += 1
         if previous and previous.bypasses_log:

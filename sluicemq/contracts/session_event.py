@@ -306,6 +306,8 @@ class Granted:
     history: StoredHistory | None = None
     announced: tuple[int, ...] = ()
     """As in `SessionRecord`."""
+    at_ms: int = 0
+    """When the owner sent it. The connection's subscription records repeat that."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,11 +5,13 @@ partition is `kafka_topics.subscription_partition(filter)`.
 """
 
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from sluicemq.contracts import json_text
 from sluicemq.formats.errors import RecordError
+from sluicemq.formats.headers import Headers, first
 
 SEPARATOR = "\0"
 NODE_KIND = "node"
@@ -22,6 +24,7 @@ CLAIM_KIND = "claim"
 """A client that asks to join a share group. It has a `target` only if it is of the kind `app`, and no route."""
 CLAIMED, HELD = 0, 1
 """The `qos` of an exclusive filter's record: while it is claimed, and once the claim has won."""
+_GRANTED_AT = "granted-at"
 _PLAIN_DEVICE = re.compile(
     rb'{"filter":"[^$"\\][^"\\]*","kind":"device","node":"([\w-]+)","qos":[12]'
     rb'(?:,"(?:no_local|retain_as_published|retain_handling|subscription_id)":\w+)*}'
@@ -102,6 +105,20 @@ def encode_value(record: SubscriptionRecord) -> bytes:
     if not record.online:
         value["online"] = False
     return json_text.encode(value)
+
+
+def encode_headers(granted_at_ms: int) -> Headers:
+    """When the session's owner gave the record's writer the right to it, by the owner's clock.
+
+    A process that was frozen or cut off writes what it still had. By this time, coordinators recognize such a record.
+    """
+    return [(_GRANTED_AT, b"%d" % granted_at_ms)]
+
+
+def decode_granted_at(headers: Sequence[tuple[str, bytes | None]]) -> int | None:
+    """The time of `encode_headers`; None without a valid one."""
+    value = first(headers, _GRANTED_AT) or b""
+    return int(value) if value.isdigit() and len(value) < 19 else None
 
 
 def node_of_plain_device(value: bytes) -> bytes | None:

@@ -102,6 +102,10 @@ class Stage:
             cluster.edges if role == EDGE else [*cluster.gateways, *cluster.coordinators]
         )
 
+    def fullest(self, nodes):
+        """The one with the most clients."""
+        return max(nodes, key=lambda node: sum(client.node == node for client in self._clients))
+
     def process(self, name):
         return self.cluster.components[name].process
 
@@ -257,6 +261,23 @@ async def cut_off(stage, role):
     await stage.busy_moment(name := stage.node(role))
     async with stage.failing(role, name, "is cut off from Kafka"), _cut_off(stage, name):
         await stage.hold(name)
+
+
+async def late_writer(stage):
+    """A lost gateway writes what it still had, while an edge that has its clients now cannot answer that."""
+    name = stage.fullest(stage.cluster.gateways)
+    async with stage.failing(GATEWAY, name, "is cut off until it is lost"), AsyncExitStack() as later:
+        async with _cut_off(stage, name):
+            await stage.hold(name, _UNTIL_LOST)
+            edge = stage.fullest(stage.cluster.edges)
+            await later.enter_async_context(stage.failing(EDGE, edge, "is cut off as that gateway returns"))
+            await later.enter_async_context(_cut_off(stage, edge))
+        await asyncio.sleep(stage.cluster.layout.settings["lease"] * 0.6)
+
+
+FAULTS["late_writer"] = Fault(
+    late_writer, is_possible=lambda layout: layout.gateways > 1 and layout.edges > 0
+)
 
 
 @fault(weight=0.0)

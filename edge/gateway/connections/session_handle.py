@@ -74,6 +74,8 @@ class SessionHandle:
     phase: Phase = Phase.HELD
     """Change it with `enter`."""
     connected_at: float = field(default_factory=time.monotonic)
+    granted_at_ms: int = 0
+    """As in its grant; 0 before that."""
     is_provisional: bool = False
     """Whether the client has its CONNACK although its session is not resumed yet; only on a spooling edge."""
     session_present: bool = False

@@ -218,6 +218,7 @@ class Clients:
         handle.enter(Phase.CONNECTED)
         handle.session_present = answer.session_present
         handle.packet_ids = answer.packet_ids
+        handle.granted_at_ms = answer.at_ms
         handle.announced = answer.announced
         handle.sent = None if answer.is_sent_unknown or answer.sent else ()
         if answer.session_present:

@@ -1,7 +1,8 @@
 """Finds the held subscriptions that the log contradicts.
 
-A gateway that resumes after a stall deletes the subscriptions of clients that have since moved here. A resumed session
-can find any record: its last grant may never have been used, or its last node may have failed between two writes.
+A gateway that resumes after a stall overwrites the records of clients that have since moved here, and coordinators keep
+their routes in-band until they are written again. A resumed session can find any record: its last grant may never have
+been used, or its last node may have failed between two writes.
 """
 
 import asyncio

@@ -155,7 +155,9 @@ class SubscriptionWriter:
     def _append(self, connection: Connection, filter: str, value: bytes | None, done: Done | None) -> None:
         key = subscription_record.encode_key(connection.client_id, filter)
         done = self._in_flight.begin(connection.client_id, partial(self._appended, connection, done))
-        self._link.append(Log.SUBSCRIPTIONS, key, value, done=done, connection_id=connection.id)
+        granted_at_ms = connection.handle.granted_at_ms if connection.handle else 0
+        headers = subscription_record.encode_headers(granted_at_ms) if granted_at_ms else ()
+        self._link.append(Log.SUBSCRIPTIONS, key, value, headers, done, connection_id=connection.id)
 
     def _appended(self, connection: Connection, done: Done | None, result: Result) -> None:
         if result.offset >= 0:

@@ -29,6 +29,7 @@ class Excuse(StrEnum):
     OVERTAKEN = "QoS 0 value overtaken by a newer one"
     SPOOLED = "left in a spool"
     DUE_TOGETHER = "due at about the same time"
+    ON_THE_WIRE = "QoS 0 on its way to Kafka"
     SECOND_COPY = "only its resent copy arrived"
     LATE_VALUE = "replaced by a spooled or resent publish"
     VALUE_IN_SPOOL = "value still in a spool"

@@ -4,7 +4,7 @@ Messages with RETAIN also keep their order across QoS.
 """
 
 from bisect import bisect_right, insort
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from tests.chaos.history import Arrival, Connection, Message
 from tests.chaos.verdict.cases import Case, Guarantee
@@ -13,6 +13,9 @@ from tests.chaos.verdict.queues import appended_from
 from tests.chaos.verdict.receivers import Evidence, Subscriber
 from tests.chaos.verdict.repeats import resends
 from tests.chaos.verdict.subscriptions import Reception
+
+_WRITTEN = 1.0
+"""Seconds in which a healthy gateway has written a publish."""
 
 
 def check_order(evidence: Evidence) -> Iterator[Case]:
@@ -48,6 +51,8 @@ def _check_topic(evidence: Evidence, subscriber: Subscriber, reception: Receptio
             bound = sum(_may_pass_offline(evidence, earlier, first) for earlier in messages[: first.number])
             event = f"the publish of {first}, for {client}"
             causes = [Cause(Excuse.OFFLINE_EDGE, event, first.sent_at, bound)]
+        elif message.qos == 0:
+            causes = _on_the_wire(evidence, messages, message, overtaking, client)
         elif evidence.health.may_follow(message, ahead[-1]) and not _was_assured(
             subscriber, reception, message, arrival
         ):
@@ -56,6 +61,22 @@ def _check_topic(evidence: Evidence, subscriber: Subscriber, reception: Receptio
         yield case.violated(f"{message.described} is late for {receiver}, after #{ahead[-1].number}").unless(
             *causes
         )
+
+
+def _on_the_wire(
+    evidence: Evidence, messages: Sequence[Message], late: Message, overtaking: Sequence[Message], client: str
+) -> list[Cause]:
+    """A request that a gateway had made when it failed reaches Kafka whenever the network delivers it."""
+    node = late.sent_through[-1]
+    if evidence.history.nodes[node].is_edge or any(node in later.sent_through for later in overtaking):
+        return []
+    causes = []
+    for failure in evidence.history.failures:
+        since = failure.began_at - _WRITTEN
+        if failure.component == node and since < late.sent_at <= failure.began_at:
+            bound = sum(since < message.sent_at <= failure.began_at for message in messages)
+            causes.append(Cause.of_failure(Excuse.ON_THE_WIRE, failure, f"{late.topic} at {client}", bound))
+    return causes
 
 
 def _may_pass_offline(evidence: Evidence, older: Message, newer: Message) -> bool:

@@ -57,10 +57,12 @@ class Setting:
     def enter(self, item: str) -> None:
         self.service._barrier.enter(lambda: self.released.put_nowait(item))
 
-    async def append(self, key: bytes, value: bytes | None, filter: str) -> None:
+    async def append(self, key: bytes, value: bytes | None, filter: str, headers=()) -> None:
         durable = asyncio.get_running_loop().create_future()
         partition = subscription_partition(filter, 2)
-        self.appender.append(self.topic, value, key, [], lambda *_: durable.set_result(None), partition)
+        self.appender.append(
+            self.topic, value, key, list(headers), lambda *_: durable.set_result(None), partition
+        )
         await durable
 
     async def subscribe(
@@ -197,3 +199,16 @@ async def test_poison_records_are_counted_and_skipped(setting: Setting) -> None:
     await setting.caught_up()
     assert setting.pending.match("good", 0) == [RouteHit("good", "gw2")]
     assert setting.counters.poison_records == 4
+
+
+async def test_a_late_tombstone_is_known_by_its_header(setting: Setting) -> None:
+    setting.tail.start()
+    key, value = (
+        b"c\0t",
+        subscription_record.encode_value(SubscriptionRecord("c", "t", "gw1", 1, kind=DEVICE_KIND)),
+    )
+    await setting.append(key, value, "t", subscription_record.encode_headers(16_000))
+    await setting.append(key, None, "t", subscription_record.encode_headers(10_000))
+    await setting.caught_up()
+    await asyncio.sleep(0)
+    assert (setting.pending.match("t", 1), setting.contradicted) == ([RouteHit("t", "c", "device")], [key])

@@ -5,9 +5,13 @@ from contextlib import contextmanager
 
 import pytest
 
+from edge.mqtt.packets import Subscription
 from edge.mqtt.properties import Properties
 from tests.live.peers import Peer
 from tests.simulation.kafka.broker import broker
+
+ROLLOVERS = 25.0
+"""Seconds in which the router loads a table, and the coordinators prune its routes."""
 
 
 @contextmanager
@@ -35,6 +39,43 @@ async def connect(stack):
     yield connect
     for peer in peers:
         peer.client.drop()
+
+
+@pytest.mark.parametrize(
+    ("prefix", "expiry", "last_act"),
+    [
+        ("", 0, "closes"),
+        ("", 0, "lowers"),
+        ("$share/g/", 0, "closes"),
+        ("", 600, "unsubscribes"),
+        ("", 600, "lowers"),
+        ("$share/g/", 600, "lowers"),
+    ],
+)
+async def test_a_moved_client_keeps_its_subscription(connect, unique, prefix, expiry, last_act):
+    topic, client_id = unique("t"), unique("c")
+    publisher, old = await connect("gw1"), await connect("gw2", client_id, expiry)
+    await old.subscribe(prefix + topic, qos=1)
+    with cut_off("gw2"):
+        if last_act == "unsubscribes":
+            unanswered = old.client.unsubscribe(prefix + topic)
+        elif last_act == "lowers":
+            unanswered = old.client.subscribe(Subscription(prefix + topic, 0))
+        if last_act != "closes":
+            with pytest.raises(TimeoutError):
+                await asyncio.wait_for(unanswered, 1)
+        old.client.drop()
+        await asyncio.sleep(ROLLOVERS)
+        moved = await connect("edge1", client_id, expiry)
+        await moved.subscribe(prefix + topic, qos=1)
+        await asyncio.sleep(ROLLOVERS)
+    with cut_off("edge1"):  # So it cannot write the subscription again before the router's next table.
+        for number in range(int(ROLLOVERS)):
+            await publisher.publish(topic, str(number))
+            await asyncio.sleep(1)
+    await asyncio.sleep(ROLLOVERS)
+    await publisher.publish(topic, "last")
+    assert await moved.payloads_until("last") == [str(number) for number in range(int(ROLLOVERS))]
 
 
 @pytest.mark.parametrize(("node", "seconds"), [("gw2", 15), ("edge1", 1), ("edge1", 70)])

@@ -87,6 +87,34 @@ FAULTS = {
         needs=[{"replace_router"}, {"rare_rollovers"}],
         seed=180,
     ),
+    "room-without-fence": PlantedFault(
+        invariant="I2",
+        description="`RoutePruner` drops the routes that do not fit into a record, and stops no table that lacks them.",
+        edits=[
+            Edit(
+                "coordinator.publishing.route_pruner:RoutePruner.make_room",
+                "self.request(versions)",
+                "asyncio.get_running_loop().call_soon(self._prune, versions)",
+            )
+        ],
+        violates={Guarantee.NO_LOSS, Guarantee.SUBSCRIPTIONS, Guarantee.BYSTANDERS},
+        needs=[{"full_headers"}],
+        seed=27,
+    ),
+    "late-records": PlantedFault(
+        invariant="I2",
+        description="`SubscriptionState` takes a lost gateway's tombstone, so a client that has moved misses messages.",
+        edits=[
+            Edit(
+                "coordinator.subscriptions.state:SubscriptionState.apply",
+                "if granted_at_ms is not None and",
+                "if False and",
+            )
+        ],
+        violates={Guarantee.NO_LOSS, Guarantee.SUBSCRIPTIONS},
+        needs=[{"late_writer"}, {"clean_sessions"}, {"frequent_rollovers"}],
+        seed=2,
+    ),
     "no-deduplication": PlantedFault(
         invariant="I4",
         description="`DeduplicationOffsets` passes what two generations of the router have both written.",

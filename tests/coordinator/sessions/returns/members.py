@@ -268,7 +268,7 @@ class Members:
         for _ in range(20):
             self.step_owner()
 
-    def _write_subscriptions(self, effects):
+    def _write_subscriptions(self, effects, _confirmed_at_ms):
         for effect in effects:
             if isinstance(effect, Unsubscribe):
                 self.set_member(effect.client_id, GROUP, None)

@@ -52,6 +52,7 @@ class FakeClient:
             is_persistent=is_persistent,
             sent=(),
             clean_queue=None,
+            granted_at_ms=0,
         )
         self.core = SimpleNamespace(
             state=State.CONNECTED, limits=ServerLimits(), in_flight=0, may_receive=None
@@ -94,7 +95,7 @@ class FakeCoordinator:
             lambda _peer, _query, answer: self._when_current(lambda: answer(PublishEnds(self.ends))),
         )
 
-    def append(self, _log, key, value, done):
+    def append(self, _log, key, value, _headers, done):
         self.apply(key, value)
         asyncio.get_running_loop().call_soon(done, Result())
 
