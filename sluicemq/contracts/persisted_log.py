@@ -9,14 +9,14 @@ idempotent, because the last record about an offset determines its state.
 
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Callable, Container, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from json.encoder import encode_basestring
 
 import msgspec
 from pyroaring import BitMap64
 
-from sluicemq.contracts import json_text, publish_record
+from sluicemq.contracts import json_text
 from sluicemq.contracts.overflow import NO_SETTLEMENT, Settlement
 from sluicemq.contracts.persisted_record import ACKNOWLEDGEMENTS, Event, EventKind, Message
 from sluicemq.contracts.retained_record import is_copy
@@ -204,14 +204,6 @@ def has_offset(offsets: Sequence[int], offset: int) -> bool:
 def is_shared(message: Message) -> bool:
     """Whether a share group has given it to its member."""
     return message.is_shared
-
-
-def is_below_qos_2(message: Message, groups_below_2: Container[str]) -> bool:
-    """Whether a delivery may be repeated, given the groups that its member has subscribed to at QoS 0 or 1."""
-    try:
-        return message.filter in groups_below_2 or publish_record.decode(b"", b"", message.headers).qos < 2
-    except RecordError:
-        return False
 
 
 class UnfinishedMessages:
