@@ -39,3 +39,11 @@ def test_a_failure_after_the_next_new_message_hides_nothing(at, violations):
     client.leave(99.5).connect(100).receive(range(90, 200))
     traffic.fail(GATEWAY, "gw2", at)
     assert len(traffic.violations()) == violations
+
+
+@pytest.mark.parametrize(("forgotten", "at", "violations"), [(198, 290, 0), (198, 300, 1), (197, 290, 1)])
+def test_a_node_may_wait_a_minute_only_while_the_latest_puback_is_missing(forgotten, at, violations):
+    traffic = Traffic()
+    client = traffic.client().receive(range(forgotten)).receive([forgotten], is_forgotten=True)
+    client.receive(range(forgotten + 1, 199)).receive([199], at=at)
+    assert len(traffic.violations()) == violations

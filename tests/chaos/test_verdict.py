@@ -186,12 +186,18 @@ class TestOneSubscription:
         assert run.found() == [(ORDER, number) for number in late]
 
     @pytest.mark.parametrize(
-        ("numbers", "found"),
-        [((3, 0, 1, 2, 4), []), ((3, 0, 2, 1, 4), [(ORDER, 1)]), ((0, 1, 3, 4), [(LOSS, 2)])],
+        ("numbers", "is_offline", "found"),
+        [
+            ((3, 0, 1, 2, 4), True, []),
+            ((0, 1, 3, 2, 4), False, [(ORDER, 2)]),
+            ((3, 0, 2, 1, 4), True, [(ORDER, 1)]),
+            ((0, 1, 3, 4), True, [(LOSS, 2)]),
+        ],
     )
-    def test_a_spooled_message_may_only_be_overtaken_through_another_node(self, numbers, found):
+    def test_only_an_offline_edges_spool_is_overtaken_through_another_node(self, numbers, is_offline, found):
         run = Run()
         run.spool(0, 1, 2)
+        run.history.offline += [Failure(EDGE, "edge1", 99, 449)] * is_offline
         run.client().receive(*numbers)
         assert run.found() == found
 
@@ -301,7 +307,8 @@ class TestShareGroups:
             (2, 150, None, False),
             (2, 450, None, False),
             (1, 201, None, False),
-            (1, 201, "gw2", True),
+            (1, 201, "gw2", False),
+            (2, 201, "gw2", True),
             (1, 201, "gw1", False),
             (1, 150, "gw2", False),
         ],

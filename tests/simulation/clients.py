@@ -29,7 +29,7 @@ from tests.simulation.hasty_clients import HASTY_CLIENTS
 from tests.simulation.omissions import omit_packets
 
 ADMINISTRATORS_KAFKA = "kafka-of-the-administrator.invalid:9092"
-_FORGETTING = 0.05
+_FORGETTING = 0.25
 _MOST_FORGOTTEN = 2
 """In one connection. More would fill a small window, and MQTT then requires the broker to wait."""
 _DISCONNECTING = 0.2

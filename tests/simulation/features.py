@@ -476,14 +476,12 @@ def presence(_random):
 @feature
 def forgotten_acknowledgements(random):
     """With `wrapping_ids`, a later message needs the forgotten one's packet id. One at QoS 2 cannot take another."""
-    names, filter = ("device-forgetful", f"{APPLICATION}forgetful"), f"{ROOT}/forgotten/#"
-    levels = random.sample((1, 2), 2)
+    filter = f"{ROOT}/forgotten/#"
+    roaming, steady = random.sample(("device-forgetful", f"{APPLICATION}forgetful"), 2)
     return [
-        _publisher(random, "forgotten"),
-        *(
-            _subscriber(random, name, filter, qos, ForgetfulPlan)
-            for name, qos in zip(names, levels, strict=True)
-        ),
+        _publisher(random, "forgotten", pace=3.0),
+        _subscriber(random, roaming, filter, 1, ForgetfulPlan),
+        _subscriber(random, steady, filter, 2, ForgetfulPlan, **_STEADY),
     ]
 
 

@@ -68,7 +68,9 @@ _SELDOM = {
     },
 }
 """These slow all traffic down, so few seeds have them. The names are traits of those seeds."""
-_SELDOM_SHARE = 0.08
+_SELDOM_SHARE, _USEFUL_SHARE = 0.08, 0.6
+_USEFUL_WITH = {"wrapping_ids": {"forgotten_acknowledgements"}}
+"""Seeds with these features have the trait more often. By chance the two would meet once in 200 seeds."""
 _POLLED = "sluicemq.kafka_io.ranges:_BATCH"
 _PACKAGES = (
     "coordinator",
@@ -80,15 +82,16 @@ _PACKAGES = (
 )
 
 
-def choose(random):
+def choose(random, features):
     """None, some or nearly all of them."""
     share = random.choice((0.0, 0.3, 0.3, 0.8))
     chosen = {name: random.choice(sizes) for name, sizes in TINY.items() if random.random() < share}
     # A scan of the log is never shorter than one poll. Otherwise each would pay for hundreds of unused records.
     if any(name.startswith("coordinator.forwarding.ranges:") for name in chosen):
         chosen[_POLLED] = TINY[_POLLED][0]
-    for sizes in _SELDOM.values():
-        if random.random() < _SELDOM_SHARE:
+    for trait, sizes in _SELDOM.items():
+        is_useful = not _USEFUL_WITH.get(trait, set()).isdisjoint(features)
+        if random.random() < (_USEFUL_SHARE if is_useful else _SELDOM_SHARE):
             chosen |= sizes
     return chosen
 

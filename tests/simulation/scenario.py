@@ -108,9 +108,7 @@ def scenario_of(seed):
     plans = [replace(plan, home=f"edge{layout.edges}") if plan.home else plan for plan in plans]
     if random("identifiers").random() < _IDENTIFIERS_SHARE:
         plans = [replace(plan, has_identifiers=plan.version is V5) for plan in plans]
-    tiny, speed = limits.choose(random("tiny")), _speed(random("speed"))
-    if "full_headers" in limits.traits_of(tiny):  # Publishes then wait for the next rollover.
-        layout.rollover_seconds = min(_ROLLOVERS)
+    tiny, speed = limits.choose(random("tiny"), features), _speed(random("speed"))
     tenants = TENANTS if random("tenants").random() < _TENANTS_SHARE else ()
     has_logins = random("logins").random() < _LOGINS_SHARE
     return Scenario(

@@ -6,6 +6,7 @@ Every deadline of the verdict is measured in it.
 from bisect import bisect_left, bisect_right
 from collections.abc import Container, Iterable, Iterator, Sequence
 from functools import cached_property
+from itertools import zip_longest
 from operator import attrgetter
 
 from sluicemq.contracts.presence_record import NODE_LOST
@@ -35,12 +36,23 @@ CLOSING = 1.0
 """Seconds in which a node notices a closed socket."""
 _TURN = 0.5
 """Seconds that each message can take a client with Receive Maximum 1: at QoS 2 it waits for two Kafka writes."""
+_PATIENCE = 60.0
+"""Seconds for which a node waits for a client that acknowledges nothing, if the next message needs that packet id."""
 _DELIVERING = (GATEWAY, ROUTER, KAFKA, STORE)
 """Any delivery can need these. An edge concerns only its own clients, and the sink nobody."""
 
 
 def _periods(failures: Iterable[Failure], aftermath: float = AFTERMATH) -> list[Period]:
     return [Period(failure.began_at, failure.ended_at + aftermath) for failure in failures]
+
+
+def _withholding(session: Session) -> Iterator[Period]:
+    """When a client had not acknowledged its latest message. Its node cannot tell that from a slow client."""
+    for arrival, following in zip_longest(session.arrivals, session.arrivals[1:]):
+        if arrival.is_forgotten:
+            next_at = following.at if following else NEVER
+            ended_at = session.connections[arrival.connection].ended_at
+            yield Period(arrival.at, min(next_at, ended_at, arrival.at + _PATIENCE))
 
 
 def busy(session: Session) -> list[Period]:
@@ -108,7 +120,8 @@ class Health:
     def of(self, session: Session) -> Clock:
         """A receiver's clock. That of a slow client also stops for each message that it is busy with."""
         if id(session) not in self._clocks:
-            self._clocks[id(session)] = Clock([*self.cluster.stops, *self.absences(session), *busy(session)])
+            own = (*self.absences(session), *busy(session), *_withholding(session))
+            self._clocks[id(session)] = Clock([*self.cluster.stops, *own])
         return self._clocks[id(session)]
 
     def of_all(self, sessions: Iterable[Session]) -> Clock:

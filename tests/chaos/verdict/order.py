@@ -45,7 +45,8 @@ def _check_topic(evidence: Evidence, subscriber: Subscriber, reception: Receptio
         if not (overtaking := list(filter(message.precedes, ahead))):
             excuse = Excuse.SPOOLED if message.spooled_by else Excuse.DUE_TOGETHER
             bound = sum(not earlier.precedes(ahead[0]) for earlier in messages[: ahead[0].number])
-            causes = [Cause(excuse, f"the publish of {ahead[0]}, for {client}", ahead[0].sent_at, bound)]
+            if not message.spooled_by or _was_out_of_reach(evidence, message, ahead[0].acknowledged_at):
+                causes = [Cause(excuse, f"the publish of {ahead[0]}, for {client}", ahead[0].sent_at, bound)]
         elif all(_may_pass_offline(evidence, message, later) for later in overtaking):
             first = overtaking[0]
             bound = sum(_may_pass_offline(evidence, earlier, first) for earlier in messages[: first.number])
@@ -77,6 +78,11 @@ def _on_the_wire(
             bound = sum(since < message.sent_at <= failure.began_at for message in messages)
             causes.append(Cause.of_failure(Excuse.ON_THE_WIRE, failure, f"{late.topic} at {client}", bound))
     return causes
+
+
+def _was_out_of_reach(evidence: Evidence, spooled: Message, until: float) -> bool:
+    """An edge that has its link reports a connection's end after its messages, and the next CONNACK waits for that."""
+    return bool(evidence.health.outages(spooled.sent_at, until, spooled.sent_through[-1]))
 
 
 def _may_pass_offline(evidence: Evidence, older: Message, newer: Message) -> bool:
