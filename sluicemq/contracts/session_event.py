@@ -75,6 +75,8 @@ class StoredChange:
     added: tuple[str, ...] = ()
     routes_version: tuple[int, ...] = ()
     """The lowest `routes-version` that has the change."""
+    at_ms: int = 0
+    """When it ended, or else began; 0 stands for `StoredHistory.changed_at_ms`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,7 +87,8 @@ class StoredHistory:
     changes: tuple[StoredChange, ...] = ()
     """Oldest first."""
     taken: tuple[tuple[bool, int, int], ...] = ()
-    """Messages from during a change: whether the session's log delivered it, source partition and offset."""
+    """Bounds of the messages from during a change that one path has delivered: whether that is the session's log,
+    source partition and offset. For the log, the highest one; for the downlink, the first of each change."""
 
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen, which would triple the cost of creating one

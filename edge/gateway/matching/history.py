@@ -95,7 +95,7 @@ class SubscriptionHistory:
         """As `StoredHistory.taken`. The log's highest offsets of this connection are added when it is stored."""
         self._inherited = stored.taken
         for change in stored.changes:
-            at_ms = stored.changed_at_ms
+            at_ms = change.at_ms or stored.changed_at_ms
             self._append(Change(change.start, change.end, change.routes_version, at_ms))
             for filter in change.added:
                 self.add(filter, None)
@@ -267,7 +267,7 @@ class SubscriptionHistory:
             earlier.stored(filter) for filter, earlier in versions.items() if earlier is not _ABSENT
         )
         added = tuple(filter for filter, earlier in versions.items() if earlier is _ABSENT)
-        return StoredChange(change.start, change.end, before, added, change.routes_version)
+        return StoredChange(change.start, change.end, before, added, change.routes_version, change.at_ms)
 
 
 def _own_bytes(change: Change) -> int:
