@@ -7,9 +7,9 @@ from copy import deepcopy
 from functools import partial
 
 from coordinator.config import CoordinatorConfig
+from coordinator.leases import Leases
 from coordinator.logs import Logs
 from coordinator.services import Services
-from coordinator.sessions.leases import Leases
 from sluicemq.contracts.kafka_topics import parse_topic_properties
 from sluicemq.contracts.link.port import Log
 from sluicemq.contracts.ordering import RULES_KEY_PREFIX, TopicPartitioner

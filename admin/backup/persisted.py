@@ -13,9 +13,7 @@ from pyroaring import BitMap64
 from admin.backup.entries import Headers
 from admin.backup.logs import Logs
 from admin.errors import AdminError
-from coordinator.forwarding import searches
-from coordinator.forwarding.backlogs import stored_or_logged
-from coordinator.forwarding.ranges import OffsetRangeReader
+from coordinator.forwarding.backlogs import owed_messages, stored_or_logged
 from sluicemq.contracts import persisted_record
 from sluicemq.contracts.overflow import Overflow
 from sluicemq.contracts.partitioner import partition_of
@@ -26,7 +24,7 @@ from sluicemq.contracts.persisted_log import (
     has_offset,
     is_shared,
 )
-from sluicemq.contracts.persisted_record import Event, EventKind, Message, memory_of
+from sluicemq.contracts.persisted_record import Event, Message, memory_of
 from sluicemq.contracts.shared_record import is_group
 from sluicemq.stores.port import PAGE_BYTES, ClientBacklog, Store
 
@@ -99,22 +97,11 @@ class PersistedQueues:
         return messages(), received
 
     def _owed(self, key: str, overflow: Overflow) -> Iterator[Message]:
-        """The unfinished messages that the store has trimmed and that are still owed, cleared or not."""
+        """The unfinished messages that the store has trimmed and that are still owed."""
         partition = self._partition(key)
         position = self._positions[partition]
-        ranges = OffsetRangeReader(self._logs.kafka, self._logs.topics.persisted)
-        search = searches.RunningSearch(searches.owed(key, overflow, position.next_offset if position else 0))
-        while not search.is_done:
-            _, offsets, take = search.scan
-            records = ranges.follow(partition, key, offsets.start, offsets.stop)
-            any(
-                take(record)
-                for record in records
-                if isinstance(record, Message) or record.kind is not EventKind.CLEARED
-            )
-            search.skip_to(offsets.stop)
-        if owed := search.result:
-            yield from _messages_at(owed, ranges.follow(partition, key, owed.min(), owed.max() + 1))
+        end = position.next_offset if position else 0
+        return owed_messages(self._logs.kafka, self._logs.topics.persisted, partition, key, overflow, end)
 
     def take_ended(self, key: str) -> Iterator[Message]:
         """The messages of a session that has ended. The client's next session does not get them."""

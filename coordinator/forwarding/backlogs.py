@@ -16,8 +16,8 @@ from coordinator.forwarding.searches import RunningSearch
 from sluicemq.contracts.overflow import Overflow
 from sluicemq.contracts.partitioner import partition_of
 from sluicemq.contracts.persisted_log import has_offset, is_shared
-from sluicemq.contracts.persisted_record import Message, encode_key
-from sluicemq.kafka_io import KafkaError, KafkaException
+from sluicemq.contracts.persisted_record import EventKind, Message, encode_key
+from sluicemq.kafka_io import Kafka, KafkaError, KafkaException
 from sluicemq.stores.port import PAGE_BYTES, ClientBacklog, Store
 
 _OFFSET_BYTES = 24  # in the three lists of a queue
@@ -133,6 +133,24 @@ def complete_from_log(
     if stored is not None and stored.next_offset > begin:
         text = f"Retention has deleted records of partition {partition} while they were being read"
         raise KafkaException(KafkaError(KafkaError.OFFSET_OUT_OF_RANGE, text))
+
+
+def owed_messages(
+    kafka: Kafka, topic: str, partition: int, key: str, overflow: Overflow, end: int
+) -> Iterator[Message]:
+    """For a backup: an overflow's owed messages that are unfinished as of the log's `end`, cleared or not."""
+    ranges = OffsetRangeReader(kafka, topic)
+    search = RunningSearch(searches.owed(key, overflow, end))
+    while not search.is_done:
+        _, offsets, take = search.scan
+        for record in ranges.follow(partition, key, offsets.start, offsets.stop):
+            is_clearing = not isinstance(record, Message) and record.kind is EventKind.CLEARED
+            if not is_clearing and take(record):
+                break
+        search.skip_to(offsets.stop)
+    if owed := search.result:
+        records = ranges.follow(partition, key, owed.min(), owed.max() + 1)
+        yield from (record for record in records if isinstance(record, Message) and record.offset in owed)
 
 
 def _size_of(backlog: ClientBacklog) -> int:

@@ -8,7 +8,7 @@ intake has passed the present end of each uplink, or that edge's lease has ended
 import asyncio
 from contextlib import suppress
 
-from coordinator.sessions.leases import Leases
+from coordinator.leases import Leases
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.kafka_io import KafkaException
 from sluicemq.kafka_io.offsets import Offsets

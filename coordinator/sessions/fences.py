@@ -7,7 +7,7 @@ before it, and rejects the session changes that follow.
 import logging
 from collections.abc import Mapping
 
-from coordinator.sessions.leases import Leases
+from coordinator.leases import Leases
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.link import envelope
 from sluicemq.contracts.link.leases import Fence

@@ -7,7 +7,7 @@ import threading
 import time
 from collections.abc import Collection
 
-from coordinator.sessions.leases import Leases
+from coordinator.leases import Leases
 from coordinator.sessions.membership import AbsenceTracker, processes_of
 from coordinator.sessions.ownership import Process
 from sluicemq.kafka_io.groups.members import GroupDescriber

@@ -7,7 +7,7 @@ import asyncio
 import time
 
 from coordinator.errors import DuplicateNodeError
-from coordinator.sessions.leases import Leases
+from coordinator.leases import Leases
 from coordinator.sessions.membership import processes_of
 from coordinator.sessions.ownership import Process
 from sluicemq.kafka_config.errors import KafkaNotReadyError

@@ -15,8 +15,8 @@ from coordinator.forwarding.partition import ForwardedPartition
 from coordinator.forwarding.ranges import OffsetRangeReader
 from coordinator.forwarding.relay import Relay
 from coordinator.forwarding.uplink_barrier import UplinkBarrier
+from coordinator.leases import Leases
 from coordinator.services import Services
-from coordinator.sessions.leases import Leases
 from edge.gateway.delivery.devices.devices import Devices
 from edge.gateway.delivery.devices.streams import Streams
 from edge.gateway.delivery.read_ahead import DeliveryMemory

@@ -5,8 +5,9 @@ from unittest.mock import Mock
 
 import pytest
 
+from coordinator import leases
 from coordinator.errors import DuplicateNodeError
-from coordinator.sessions import fences, leases, liveness
+from coordinator.sessions import fences, liveness
 from coordinator.sessions.node_id import check_not_leased
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.link import messages

@@ -5,7 +5,6 @@ import threading
 import time
 from typing import NamedTuple
 
-from coordinator.sessions.ownership import Process
 from sluicemq.contracts.link.leases import EdgeRecord, decode_edge
 from sluicemq.formats.errors import RecordError
 from sluicemq.kafka_config.timeouts import round_trip
@@ -41,8 +40,8 @@ class Leases:
         self._round_trip = round_trip(reader.kafka)
 
     @property
-    def holders(self) -> set[Process]:
-        """The incarnations that hold a lease."""
+    def holders(self) -> set[tuple[str, str]]:
+        """The node ids and incarnations that hold a lease."""
         with self._changed:
             return {(node, lease.incarnation) for node, lease in self._leases.items()}
 
