@@ -1,6 +1,7 @@
 """Scripts for the simulation alone: what a share group loses with a member. Time is virtual."""
 
 import asyncio
+import signal
 from contextlib import asynccontextmanager
 from unittest.mock import AsyncMock
 
@@ -95,6 +96,17 @@ async def test_a_lost_node_takes_only_what_it_has_sent_at_qos_2(stack, other, dr
         await check_gets(other, JOBS[qos - 1 :])
         await asyncio.sleep(10)
     assert dropped == ["sent"] * (qos - 1)
+
+
+@every_kind
+async def test_a_stopped_edge_takes_only_what_it_has_sent_at_qos_2(stack, other, dropped, kind):
+    async with busy_worker(stack, "edge1", kind, 2, expiry=5):
+        await other.subscribe(GROUP)
+        stack.supervisor.signal("edge1", signal.SIGTERM)
+        await publish(stack, JOBS[10:])
+        await check_gets(other, JOBS[1:])
+        await asyncio.sleep(10)
+    assert dropped == ["sent"]
 
 
 @every_kind
