@@ -386,7 +386,8 @@ class World:
                     self.removals[effect.client_id] = effect.due_at_ms
             elif isinstance(effect, RemoveTopic):
                 self.removed += 1
-                self.take(list(self.owner.removals.cancel(effect.client_id)))
+                self.owner.removals.put(effect.client_id, None)
+                del self.removals[effect.client_id]
                 session = self.owner.session(ID)
                 assert session is None or not (session.is_persistent and session.client_type == APPLICATION)
             elif isinstance(effect, Disconnect):
