@@ -48,8 +48,7 @@ class PublishDecision:
             return _new_tuple(Prepared, (message, routes, None, None, version))
         if not self.retention.admit(message, can_wait=can_wait):
             return RETAINED_QUOTA_EXCEEDED
-        # If the quota has cleared the flag, the topic's value is outdated all the same [MQTT-3.3.1-5].
-        replaces = message.retain or self.retention.has_value(message.topic)
+        replaces = self.retention.replaces_value(message)
         accepted = (message.accepted or Acceptance(epoch_ms())) if replaces else None
         return _new_tuple(Prepared, (message, routes, accepted, None, version))
 

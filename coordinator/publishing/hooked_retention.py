@@ -17,7 +17,6 @@ class HookedRetention:
     def __init__(self, context: CoordinatorContext, quota: RetainedQuota) -> None:
         self._context = context
         self._quota = quota
-        self.has_value = quota.has_value
 
     def is_left_to_hooks(self, publish: Prepared) -> bool:
         """Whether it is to be retained, but must pass transformations first."""
@@ -30,6 +29,10 @@ class HookedRetention:
         stamp = message.stamp if isinstance(message, HookedMessage) else None
         return self._quota.admit(message, can_wait=can_wait, original_bytes=stamp.size if stamp else 0)
 
+    def replaces_value(self, message: InboundMessage) -> bool:
+        """For an admitted message. If the quota has cleared its RETAIN, its topic's value is outdated all the same."""
+        return message.retain or self._quota.has_value(message.topic)
+
     def records_of(self, hooked: HookedRecord) -> list[RetainedRecord]:
         """The records that store what the transformations have made of a value. Above the quota, they delete."""
         if hooked.reviewed_topic is not None:
@@ -40,7 +43,7 @@ class HookedRetention:
         self.admit(message)
         if message.retain:
             return [hooked.result]
-        return [deletion_of(hooked.result, message.topic)] if self.has_value(message.topic) else []
+        return [deletion_of(hooked.result, message.topic)] if self.replaces_value(message) else []
 
     def _after_review(self, topic: str, result: RetainedRecord) -> list[RetainedRecord]:
         """The value that is stored under this topic has passed other transformations."""

@@ -246,7 +246,8 @@ def _check_progress(health: Health, reception: Reception) -> Iterator[Case]:
         # It comes live once for each publish, and as a copy for each SUBSCRIBE.
         bound = message.max_copies + sum(change.qos is not None for change in reception.changes)
         whom = f"{session.client} from {session.connections[arrival.connection].opened_at:.1f} s"
-        causes = _following(health, message, before, whom, bound)
+        # A late message is delivered, but only a stored one has copies.
+        causes = (replacing if arrival.retain else _following)(health, message, before, whom, bound)
         yield case.violated(
             f"the value {message.described} follows {before} for {session.receiver(arrival)}"
         ).unless(*causes)

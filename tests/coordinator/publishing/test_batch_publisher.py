@@ -44,7 +44,7 @@ def publication(topic, value=b"", *, retain=False, exchange=0):
 
 def batch_publisher(cluster, delayed_max=0):
     routes = SimpleNamespace(
-        of=lambda wanted: [ROUTES for _ in wanted],
+        of=lambda wanted, **_: [ROUTES for _ in wanted],
         version=(),
     )
     context = SimpleNamespace(
