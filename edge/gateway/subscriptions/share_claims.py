@@ -26,6 +26,8 @@ from sluicemq.contracts.subscription_record import APPLICATION_KIND, NODE_KIND
 
 log = logging.getLogger(__name__)
 
+_ATTEMPTS = 3  # while the name turns out to be free: the other kind has just left, or the claim was deleted
+
 
 class ShareClaims:
     """The caller replaces each successful claim by its subscription."""
@@ -70,7 +72,7 @@ class ShareClaims:
 
     async def _claim(self, connection: Connection, group: str) -> ReasonCode | None:
         """Returns the reason for a rejection."""
-        while True:
+        for _ in range(_ATTEMPTS):
             written: Result = await reply(partial(self._writer.claim_group, connection, group))
             if written.error is not None:
                 return ReasonCode.UNSPECIFIED_ERROR
@@ -86,4 +88,4 @@ class ShareClaims:
                     extra={"client": connection.client_id},
                 )
                 return ReasonCode.IMPLEMENTATION_SPECIFIC_ERROR
-            # The other kind has left since the claim was written, or a late tombstone has deleted the claim.
+        return ReasonCode.UNSPECIFIED_ERROR
