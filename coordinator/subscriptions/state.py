@@ -103,8 +103,8 @@ class SubscriptionState:
             self._add_routes_anyway(partition, offset, key, value)
             return self._outlast(partition, offset, key)
         if (restored := self.overwritten.pop(key, None)) is not None:
-            for target in routes_of(restored):
-                self.pending.release(partition, offset, restored.filter, target)
+            for route in routes_of(restored):
+                self.pending.release(partition, offset, restored.filter, route)
         if value is None:
             return self._delete(key)
         is_routed = self.baseline.covers(partition, offset)

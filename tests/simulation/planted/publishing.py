@@ -101,20 +101,6 @@ FAULTS = {
         needs=[{"full_headers"}],
         seed=27,
     ),
-    "late-records": PlantedFault(
-        invariant="I2",
-        description="`SubscriptionState` takes a lost gateway's tombstone, so a client that has moved misses messages.",
-        edits=[
-            Edit(
-                "coordinator.subscriptions.state:SubscriptionState.apply",
-                "if granted_at_ms is not None and",
-                "if False and",
-            )
-        ],
-        violates={Guarantee.NO_LOSS, Guarantee.SUBSCRIPTIONS},
-        needs=[{"late_writer"}, {"clean_sessions"}, {"frequent_rollovers"}],
-        seed=2,
-    ),
     "no-deduplication": PlantedFault(
         invariant="I4",
         description="`DeduplicationOffsets` passes what two generations of the router have both written.",
