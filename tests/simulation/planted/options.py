@@ -1,4 +1,4 @@
-"""Faults in No Local, Retain As Published and Subscription Identifiers."""
+"""Faults in No Local, Retain As Published, Subscription Identifiers, and resends after a change."""
 
 from tests.chaos.verdict import Guarantee
 from tests.simulation.planted.fault import Edit, PlantedFault
@@ -10,7 +10,7 @@ FAULTS = {
         edits=[Edit("edge.gateway.matching.overlaps:together", "is_own and candidate.no_local", "False")],
         violates={Guarantee.SUBSCRIPTIONS},
         needs=[{"subscription_options"}],
-        seed=20,
+        seed=23,
     ),
     "one-identifier": PlantedFault(
         invariant="I2",
@@ -43,5 +43,19 @@ FAULTS = {
         violates={Guarantee.SUBSCRIPTIONS},
         needs=[{"identifiers"}, {"subscription_changes", "retained", "hasty_clients"}],
         seed=4,
+    ),
+    "no-resend-after-unsubscribe": PlantedFault(
+        invariant="I5",
+        description="`Sender` drops an unacknowledged message if its client has unsubscribed since.",
+        edits=[
+            Edit(
+                "edge.gateway.delivery.sender:Sender._try_to_send",
+                "not matching and not was_sent",
+                "not matching",
+            )
+        ],
+        violates={Guarantee.NO_LOSS},
+        needs=[{"changed_resends"}],
+        seed=14,
     ),
 }
