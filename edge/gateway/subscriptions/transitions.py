@@ -77,13 +77,18 @@ class Transitions:
         self._barrier = barrier
         self._counters = counters
         self._timers: dict[Connection, asyncio.TimerHandle] = {}
+        self._refused: set[Connection] = set()
+        """Those whose present packet has a refused filter."""
         self._log_throttle = LogThrottle(_LOG_SECONDS)
 
     def excess(self, connection: Connection, wanted: Versions) -> list[str]:
         """The filters that may not change to these versions now, because the session has no room for the change."""
         refused = self._without_room(connection, self._held(connection, wanted), wanted)
+        if not refused:
+            return []
+        self._refused.add(connection)
         self._counters.subscriptions_over_quota += len(refused)
-        if refused and self._log_throttle.allows(time.monotonic()):
+        if self._log_throttle.allows(time.monotonic()):
             log.warning(
                 "Refused a change of client %r to its subscription %r: its queued messages may predate too many"
                 " others. It can try again in two minutes, once it has acknowledged those messages",
@@ -106,6 +111,9 @@ class Transitions:
         """
         if not connection.is_persistent:
             return _at_once
+        # A client may reconnect after each refusal. Its connections must last long enough to prune the history.
+        answer = _after_longest_delay if connection in self._refused else _at_once
+        self._refused.discard(connection)
         after = self._held(connection, before)
         if is_revoked:
             unrecorded = set(self._without_room(connection, before, after))
@@ -116,7 +124,7 @@ class Transitions:
         if kept and connection.history is None:
             connection.history = SubscriptionHistory(StoredHistory())
         if (history := connection.history) is None:
-            return _at_once
+            return answer
 
         change = history.begin(self._registry.offsets.arrived()) if kept else None
         for effect in kept:
@@ -126,7 +134,7 @@ class Transitions:
             if _is_undone_with(history, effect):
                 history.add(effect.filter, effect.before, is_removed=effect.after is None)
         if change is None:
-            return _at_once
+            return answer
 
         self._adopt(connection, history)
         is_stored = any(effect.is_stored for effect in kept)
@@ -145,6 +153,7 @@ class Transitions:
 
     def leave(self, connection: Connection) -> None:
         """A connection has ended, and its last change has been applied."""
+        self._refused.discard(connection)
         if (timer := self._timers.pop(connection, None)) is not None:
             timer.cancel()
 
@@ -309,6 +318,10 @@ def _size(connection: Connection) -> int:
 
 def _qos(subscription: Subscription | None) -> int:
     return -1 if subscription is None else subscription.qos
+
+
+def _after_longest_delay(done: Done) -> None:
+    asyncio.get_running_loop().call_later(_LONGEST_DELAY, done)
 
 
 def _at_once(done: Done) -> None:
