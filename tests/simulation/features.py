@@ -348,6 +348,23 @@ def value_bursts(random):
 
 
 @feature
+def values_across_qos(random):
+    """A topic's values alternate between the two paths to a persistent client, and some watchers are slow."""
+    topic = f"{ROOT}/mixed-values/state"
+    publisher = _publisher(random, "mixed-values", pace=2.0, retained=1.0)
+    levels = random.choice(((1, 0), (0, 1), (2, 0, 0), (0, 1, 1)))
+
+    def watcher(kind):
+        fields = random.choice(({}, {"pause": 0.05})) | {"online": (4.0, 20.0), "offline": (0.0, 2.0)}
+        return _subscriber(random, f"{kind}watcher", topic, 1, is_persistent=kind != "clean-", **fields)
+
+    return [
+        replace(publisher, topics=tuple(product([topic], levels))),
+        *map(watcher, ("device-", APPLICATION, "clean-")),
+    ]
+
+
+@feature
 def lost_acknowledgements(random):
     names, brief = ("device-fading", f"{APPLICATION}fading"), {"online": (1.0, 5.0), "offline": (0.0, 1.0)}
     return [

@@ -8,6 +8,8 @@ from sluicemq.contracts.record_sizes import MAX_PUBLISH_RECORD_BYTES
 _RESERVED = "sluicemq.contracts.read_ahead:RESERVED_BYTES"
 _BUDGET = 8_000
 """Bytes for all queues of a node, with a tiny `_RESERVED`. The setting allows no less than 1 MiB."""
+_HISTORY_BYTES = "edge.gateway.subscriptions.transitions:_MAX_BYTES"
+_HISTORY_MS = "edge.gateway.matching.history:PUBLISH_MS"
 TINY = {
     "sluicemq.contracts.link.retained:MAX_PAGE_BYTES": (600,),
     "coordinator.delayed.scheduler:_BATCH_MESSAGES": (1, 3),
@@ -45,6 +47,8 @@ TINY = {
     "edge.gateway.publish.router_lag:MAX_UNROUTED": (8_000, 40_000),
     "coordinator.forwarding.ranges:_SEARCHED": (20,),
     "coordinator.shares.parked:_LOGGED_SPAN": (10,),
+    _HISTORY_BYTES: (2_000, 6_000),
+    _HISTORY_MS: (20_000,),
 }
 _SELDOM = {
     "full_sockets": {
@@ -89,6 +93,9 @@ def choose(random, features):
     # A scan of the log is never shorter than one poll. Otherwise each would pay for hundreds of unused records.
     if any(name.startswith("coordinator.forwarding.ranges:") for name in chosen):
         chosen[_POLLED] = TINY[_POLLED][0]
+    # A client repeats a refused change until the history has room again, which must happen before the seed ends.
+    if _HISTORY_BYTES in chosen:
+        chosen[_HISTORY_MS] = TINY[_HISTORY_MS][0]
     for trait, sizes in _SELDOM.items():
         is_useful = not _USEFUL_WITH.get(trait, set()).isdisjoint(features)
         if random.random() < (_USEFUL_SHARE if is_useful else _SELDOM_SHARE):

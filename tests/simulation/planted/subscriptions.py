@@ -116,6 +116,16 @@ FAULTS = {
         needs=[{"racing_changes"}],
         seed=17,
     ),
+    "values-overtake": PlantedFault(
+        invariant="I9",
+        description="Fixed after 0.6.0: a value at QoS 0 overtakes an older one in its client's queue (`ValueWaits`).",
+        edits=[
+            Edit("edge.gateway.delivery.value_waits:ValueWaits.condition", "if is_due():", "if True:"),
+        ],
+        violates={Guarantee.ORDER},
+        needs=[{"values_across_qos"}],
+        seed=22,
+    ),
     "offline-member-keeps": PlantedFault(
         invariant="I19",
         description="Fixed in 0.3.0: an offline member keeps its unsent messages (`ShareReturns`).",
