@@ -55,7 +55,8 @@ url = {{ file = "missing" }}
 @pytest.fixture
 def own(kafka, unique):
     topics = KafkaTopics(unique("t"))
-    broker, needed = Broker(kafka.bootstrap, topics), (topics.publishes, topics.inbox, topics.states)
+    broker = Broker(kafka.bootstrap, topics)
+    needed = (topics.publishes, topics.inbox, topics.states, topics.positions)
     broker.create(*(topic for topic in topics.shared(publish_partitions=3) if topic.name in needed))
     SettingsLog(kafka.bootstrap, topics).write_version()
     return broker
