@@ -136,6 +136,7 @@ def simulated_stack(options):
     yield SimulatedStack(list(cluster.addresses.values()), KAFKA, options.data, supervisor, store.URL)
     for name in supervisor.names:
         supervisor.stop_part(name)
+    scheduler.sleep(1.0)  # Requests that are on their way must not reach the next cluster.
     broker.reset()
     METADATA.drop_all(store.server.engine)
     METADATA.create_all(store.server.engine)
