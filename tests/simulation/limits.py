@@ -49,6 +49,9 @@ TINY = {
     "coordinator.shares.parked:_LOGGED_SPAN": (10,),
     _HISTORY_BYTES: (2_000, 6_000),
     _HISTORY_MS: (20_000,),
+    "edge.gateway.delivery.copy_checks:_QUERY_CHARACTERS": (1, 40),
+    "edge.gateway.delivery.copy_checks:_REMEMBERED": (0, 2),
+    "coordinator.retained.ordered_copies:_PATIENCE": (0.05,),
 }
 _SELDOM = {
     "full_sockets": {
