@@ -125,7 +125,7 @@ def plain_fold(start, rows, counts):
 
 
 class RecordingStore:
-    operations = expired = discarded = 0
+    operations = expired = discarded = past_ttl = 0
     drops = DropRanking()
 
     def __init__(self):

@@ -75,7 +75,7 @@ def test_a_concurrent_writer_is_detected(
     class Overtaken:
         """A store in which another writer commits first."""
 
-        operations = expired = discarded = 0
+        operations = expired = discarded = past_ttl = 0
         drops = DropRanking()
         partition_position = store.partition_position
 
