@@ -161,7 +161,12 @@ def mixed_shares(random):
         _subscriber(random, f"member-clean-{qos}", group, qos, is_persistent=False, **_rejoining(group, qos))
         for qos in (1, 2)
     )
-    return [_publisher(random, "mixed"), _subscriber(random, "member-mixed", group, 2), *clean]
+    # These do not unsubscribe, so a lost node is likely to have one, with messages in flight.
+    steady = (
+        _subscriber(random, f"member-steady-{qos}", group, qos, is_persistent=False, **_perhaps_slow(random))
+        for qos in (1, 2)
+    )
+    return [_publisher(random, "mixed"), _subscriber(random, "member-mixed", group, 2), *clean, *steady]
 
 
 @feature

@@ -14,6 +14,7 @@ from tests.simulation.planted import (
     publishing,
     retained,
     sessions,
+    shares,
     subscriptions,
     tenants,
 )
@@ -26,6 +27,7 @@ PLANTED = {
         options,
         persistence,
         sessions,
+        shares,
         retained,
         drops,
         tenants,
