@@ -337,6 +337,21 @@ def racing_values(random):
 
 
 @feature
+def moving_values(random):
+    """The publisher moves often, so an offline edge's spool holds values that are outdated when it returns."""
+    filter = f"{ROOT}/moving/#"
+    topics = tuple((f"{ROOT}/moving/{number}", 1) for number in range(8))
+    reading = _STEADY | _rejoining(filter, 1) | {"between_changes": (0.5, 1.5)}
+    kind = random.choice(("device-", "clean-"))
+    return [
+        PublisherPlan(
+            "publisher-moving", V5, topics, online=(0.5, 2.0), offline=(0.0, 0.1), pace=4.0, retained=0.5
+        ),
+        _subscriber(random, f"{kind}moving", filter, 1, is_persistent=kind != "clean-", **reading),
+    ]
+
+
+@feature
 def value_bursts(random):
     """Several values of one topic are in transit during each SUBSCRIBE, and a tree's copies take a while."""
     topic, tree = f"{ROOT}/bursts/hot", [f"{ROOT}/bursts/tree/{number}" for number in range(10)]

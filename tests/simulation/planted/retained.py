@@ -16,7 +16,7 @@ FAULTS = {
         ],
         violates={Guarantee.RETAINED},
         needs=[{"racing_values"}, {"several_gateways"}, {"no_faults"}],
-        seed=395,
+        seed=608,
     ),
     "stale-view": PlantedFault(
         invariant="I9",
@@ -44,7 +44,7 @@ FAULTS = {
         ],
         violates={Guarantee.RETAINED},
         needs=[{"racing_values"}, {"several_gateways"}, {"no_faults"}],
-        seed=395,
+        seed=608,
     ),
     "late-value-wins": PlantedFault(
         invariant="I9",
@@ -57,8 +57,8 @@ FAULTS = {
             )
         ],
         violates={Guarantee.RETAINED},
-        needs=[{"retained"}, {"spool"}],
-        seed=0,
+        needs=[{"moving_values"}, {"offline_site"}],
+        seed=43546,
     ),
     "unordered-copies": PlantedFault(
         invariant="I9",
