@@ -20,7 +20,7 @@ from coordinator.sessions.effects import (
 )
 from coordinator.sessions.ownership import MOST_WILL_BYTES, Ownership
 from coordinator.sessions.returns.state import Portion
-from sluicemq.contracts.application_progress import Progress
+from sluicemq.contracts.application_progress import Progress, offsets_of
 from sluicemq.contracts.session_event import (
     APPLICATION,
     DEVICE,
@@ -32,6 +32,7 @@ from sluicemq.contracts.session_event import (
     Granted,
     Rejected,
     SessionEvent,
+    SharesAnnounced,
     Subscribed,
     Subscription,
     Unsubscribed,
@@ -363,17 +364,18 @@ def member_of_a_group(expiry: int = 100) -> Ownership:
     owned = Ownership()
     owned.apply(ID, connect("c1", expiry=expiry), 0)
     owned.apply(ID, Subscribed("gw1", "c1", (GROUP, Subscription("t", 1))), 0)
+    owned.apply(ID, SharesAnnounced("c1", (7, 10)), 0)
     return owned
 
 
 def released(effects: Sequence[Effect]) -> list:
-    """What happens to a member's queue and subscriptions. A return is shown as the offsets that were sent."""
+    """What happens to a member's queue and subscriptions. A return is shown as the offsets that were sent at QoS 2."""
     shown = []
     for effect in effects:
         if isinstance(effect, Clear | Subscribe):
             shown.append(effect)
         elif isinstance(effect, Store) and isinstance(effect.record, PendingReturn):
-            shown.append(None if effect.record.is_sent_unknown else effect.record.sent)
+            shown.append(tuple(offsets_of(effect.record.sent_at_qos_2)))
     return shown
 
 
@@ -452,16 +454,15 @@ def test_a_connection_with_deliveries_replaces_the_sent_offsets(is_lost: bool) -
 def test_a_lost_gateways_members_are_offline() -> None:
     owned = member_of_a_group()
     assert released(owned.lose(("gw1", "gw1-boot"), 0)) == [Subscribe(ID, "gw1", GROUP)]
-    # Its sent offsets are unknown.
-    assert released(owned.expire(100_000)) == [None]
+    assert released(owned.expire(100_000)) == [(7, 8, 9)]  # all that it has announced
 
 
-def test_a_lost_gateways_applications_need_not_leave_their_groups() -> None:
-    """Consumer groups track their own members; a DEVICE record would put the client in two groups."""
+def test_a_lost_gateways_applications_stay_applications_in_their_groups() -> None:
+    """A DEVICE record would put the client in two groups."""
     owned = Ownership()
     owned.apply(ID, app("c1"), 0)
     owned.apply(ID, Subscribed("gw1", "c1", (GROUP,)), 0)
-    assert released(owned.lose(("gw1", "gw1-boot"), 0)) == []
+    assert released(owned.lose(("gw1", "gw1-boot"), 0)) == [Subscribe(ID, "gw1", GROUP, "app")]
     assert released(owned.expire(100_000)) == []
 
 

@@ -77,7 +77,7 @@ class FakeGateway:
         self.lookups.append(query.group)
         answer(SharePrepared(ShareRejection.NO_TOPIC))
 
-    def append(self, _log, key, value, done, **_):
+    def append(self, _log, key, value, _headers, done, **_):
         def written(result):
             change = self.stored.discard if value is None else self.stored.add
             change(subscription_record.decode_key(key)[1])
