@@ -85,8 +85,8 @@ FAULTS = {
             )
         ],
         violates={Guarantee.RETAINED},
-        needs=[{"value_bursts"}],
-        seed=13,
+        needs=[{"value_bursts"}, {"uneven_leaders"}, {"slow_kafka_client"}],
+        seed=453,
     ),
     "unmarked-moved-copy": PlantedFault(
         invariant="I9",
