@@ -5,6 +5,8 @@ import pytest
 from tests.chaos.history import GATEWAY
 from tests.chaos.steady_traffic import Traffic
 
+MISSING = "the value t#50 (sent at 60.0 s through gw1) is missing after the SUBSCRIBE of c0 at 60.0 s"
+
 
 def racing():
     """Message 50 is the only retained value. It is sent at 60 s, and the SUBACK comes 5 ms later."""
@@ -16,9 +18,7 @@ def racing():
 def test_a_value_that_comes_neither_live_nor_as_a_copy_is_a_violation():
     traffic, client = racing()
     client.receive(range(51, 200))
-    assert traffic.violations() == [
-        "the value t#50 (sent at 60.0 s through gw1) is missing after the SUBSCRIBE of c0 at 60.0 s"
-    ]
+    assert traffic.violations() == [MISSING]
 
 
 @pytest.mark.parametrize("is_copy", [False, True])
@@ -35,8 +35,8 @@ def test_a_newer_value_will_do():
     assert traffic.violations() == []
 
 
-def test_it_can_be_missed_if_a_gateway_fails_at_that_moment():
+def test_it_is_owed_even_if_a_gateway_fails_at_that_moment():
     traffic, client = racing()
     client.receive(range(51, 200))
     traffic.fail(GATEWAY, "gw1", 60)
-    assert traffic.violations() == []
+    assert traffic.violations() == [MISSING]
