@@ -8,7 +8,7 @@ from edge.gateway.connections.connection import Connection
 from edge.mqtt import packets
 from edge.mqtt.events import SubscribeReceived
 from sluicemq.contracts.session_event import Granted, Subscribed, Subscription, Unsubscribed
-from tests.edge.gateway.subscriptions.harness import FakeClient, Harness
+from tests.edge.gateway.subscriptions.harness import FakeClient, Harness, idle
 
 
 def resume(harness: Harness, client: FakeClient, kept: tuple[Subscription, ...]) -> None:
@@ -20,9 +20,12 @@ def resume(harness: Harness, client: FakeClient, kept: tuple[Subscription, ...])
 async def test_each_filter_is_allowed_or_rejected_alone(form: str) -> None:
     harness, client = Harness(), FakeClient("a/.*", "nobody")
     asked = [form.format(filter) for filter in ("a/+", "b", "#", "a/#")]
-    assert harness.subscribe(client, *asked, "nobody") == [1, 0x87, 0x87, 1, 0x87]
+    harness.ask(client, *asked, "nobody")
+    await idle()
+    assert client.answers == [[1, 0x87, 0x87, 1, 0x87]]
     assert set(harness.local.filters(cast(Connection, client))) == {asked[0], asked[3]}
-    assert [filter for filter, _ in harness.log.records] == [asked[0], asked[3]]
+    claims = [asked[0], asked[3]] if form.startswith("$share/") else []
+    assert [filter for filter, _ in harness.log.records] == [*claims, asked[0], asked[3]]
     [made] = harness.told
     assert isinstance(made, Subscribed)
     assert [subscription.filter for subscription in made.subscriptions] == [asked[0], asked[3]]
@@ -30,7 +33,9 @@ async def test_each_filter_is_allowed_or_rejected_alone(form: str) -> None:
 
 async def test_revoked_filters_are_unsubscribed() -> None:
     harness, client = Harness(), FakeClient(".*")
-    harness.subscribe(client, "a", "b", "$share/g/b")
+    harness.ask(client, "a", "b", "$share/g/b")
+    await idle()
+    assert client.answers.pop() == [1, 1, 1]
     harness.log.records.clear()
     harness.told.clear()
     client.allow("a")
