@@ -17,10 +17,12 @@ def test_a_repeated_deletion_spares_a_new_topic_of_the_same_name(kafka, unique):
         return list(topic_ids(kafka.bootstrap, [name, f"{name}-missing"]).values())
 
     create_topics(kafka.bootstrap, [KafkaTopic(name, 1)], replication=1)
+    eventually(ids)
     [old] = ids()
     delete_topics(kafka.bootstrap, [old])
     eventually(lambda: not ids())
     create_topics(kafka.bootstrap, [KafkaTopic(name, 1)], replication=1)
+    eventually(ids)
     [new] = ids()
     delete_topics(kafka.bootstrap, [old])
     assert ids() == [new] != [old]
