@@ -8,7 +8,7 @@ from sluicemq.contracts.record_sizes import MAX_PUBLISH_RECORD_BYTES
 _RESERVED = "sluicemq.contracts.read_ahead:RESERVED_BYTES"
 _BUDGET = 8_000
 """Bytes for all queues of a node, with a tiny `_RESERVED`. The setting allows no less than 1 MiB."""
-_HISTORY_BYTES = "edge.gateway.subscriptions.transitions:_MAX_BYTES"
+_HISTORY_BYTES = "edge.gateway.subscriptions.history_room:_MAX_BYTES"
 _HISTORY_MS = "edge.gateway.matching.history:PUBLISH_MS"
 TINY = {
     "sluicemq.contracts.link.retained:MAX_PAGE_BYTES": (600,),

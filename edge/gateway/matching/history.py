@@ -4,7 +4,7 @@ A QoS 1 or 2 message comes by the downlink if it is delivered at QoS 0, and othe
 chose before a change that the client has made since, so both paths ask `sluicemq.contracts.subscription_versions` which
 subscriptions it may have had. If those allow either path, the first to bring the message delivers it.
 
-A change stays until no message from its time is left. `Transitions` finds that out, and bounds the history's size.
+A change stays until no message from its time is left. `Transitions` finds that out, and `HistoryRoom` bounds the size.
 """
 
 from collections import defaultdict, deque

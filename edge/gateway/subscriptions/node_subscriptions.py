@@ -18,6 +18,7 @@ from edge.gateway.subscriptions.checker import SubscriptionChecker
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.exclusive import Exclusive
 from edge.gateway.subscriptions.floors import SubscriptionFloors
+from edge.gateway.subscriptions.history_room import HistoryRoom
 from edge.gateway.subscriptions.packet_handler import UNSUBSCRIBE_REFUSED, Answer, PacketHandler
 from edge.gateway.subscriptions.queue_barrier import QueueBarrier
 from edge.gateway.subscriptions.quota import SubscriptionQuota
@@ -77,7 +78,8 @@ class NodeSubscriptions:
         denied = DeniedFilters(config.denied_filters, config.denied_reason)
         self._floors = SubscriptionFloors(link, offsets)
         self._barrier = barrier
-        self._transitions = Transitions(registry, writer, self._floors, barrier, context.counters)
+        self._transitions = Transitions(registry, writer, self._floors, barrier)
+        self._room = HistoryRoom(registry, context.counters)
         self._packets = PacketHandler(
             self._queues,
             registry,
@@ -87,6 +89,7 @@ class NodeSubscriptions:
             denied,
             self._floors,
             self._transitions,
+            self._room,
             context.counters,
         )
         self._checker = SubscriptionChecker(link, connections, local, self._renew)
@@ -152,6 +155,7 @@ class NodeSubscriptions:
         if connection.permissions is None and connection.core.may_receive is None:
             done()
         else:
+            self._queues.then(connection, self._room.hurry(connection))
             self._for_held_filters(connection, revoke, done)
 
     def resume(self, connection: Connection, granted: Granted, done: Done) -> None:
@@ -204,6 +208,7 @@ class NodeSubscriptions:
         self._queues.abandon_acknowledgements(connection)
         self._queues.then(connection, partial(self.quota.forget, connection))
         self._queues.then(connection, partial(self._transitions.leave, connection))
+        self._queues.then(connection, partial(self._room.leave, connection))
         left = partial(self._registry.shares.when_left, connection.client_id, done)
         self._for_held_filters(
             connection, release, partial(self._writer.when_written, connection.client_id, left)
@@ -268,6 +273,7 @@ class NodeSubscriptions:
             self._writer.put(connection, held.stored(filter))
 
     def _revoke(self, connection: Connection, filter: str) -> None:
+        self._queues.then(connection, self._room.hurry(connection))
         self._in_batches(connection, [filter], partial(self._packets.revoke, connection), lambda: None)
 
     def _for_held_filters(self, connection: Connection, apply: _Apply, done: Done) -> None:

@@ -23,13 +23,15 @@ from edge.gateway.subscriptions.authorization import (
     unauthorized,
     withhold_client_topics,
 )
+from edge.gateway.subscriptions.change_effects import Versions, held_versions
 from edge.gateway.subscriptions.exclusive import Exclusive, unwrapped
 from edge.gateway.subscriptions.floors import SubscriptionFloors
+from edge.gateway.subscriptions.history_room import HistoryRoom
 from edge.gateway.subscriptions.registry import Registry
 from edge.gateway.subscriptions.retained.service import PendingPacket
 from edge.gateway.subscriptions.share_claims import ShareClaims
 from edge.gateway.subscriptions.transitions import Transitions
-from edge.gateway.subscriptions.work_queue import Blocking, Done, WorkQueues, slices
+from edge.gateway.subscriptions.work_queue import Blocking, Done, Handler, WorkQueues, slices
 from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter, kind_of
 from edge.mqtt import packets
 from edge.mqtt.reason_codes import FAILURE, ReasonCode
@@ -99,6 +101,7 @@ class PacketHandler:
         denied: DeniedFilters,
         floors: SubscriptionFloors,
         transitions: Transitions,
+        room: HistoryRoom,
         counters: Counters,
     ) -> None:
         self._counters = counters
@@ -111,6 +114,7 @@ class PacketHandler:
         self._denied = denied
         self._floors = floors
         self._transitions = transitions
+        self._room = room
 
     def subscribe(
         self,
@@ -171,6 +175,28 @@ class PacketHandler:
         if all(self._only_repeats(connection, part) for part in parts):
             self._repeat_all(connection, parts, done)
             return None
+        return self._when_room(self._subscribe_now, connection, parts, done)
+
+    def _when_room(
+        self, handler: Handler[_Part], connection: Connection, parts: list[_Part], done: Done
+    ) -> Blocking:
+        """Apply a batch once the session's history can keep it, and in pieces if not even an empty one can."""
+
+        async def wait_first() -> None:
+            await self._room.wait(connection, _wanted(parts))
+            is_too_large = connection.history is None and self._room.lacking(connection, _wanted(parts))
+            if is_too_large and len(_accepted(parts)) > 1:
+                first, second = _halves(parts)
+                await _finished(self._when_room(handler, connection, first, lambda: None))
+                await _finished(self._when_room(handler, connection, second, done))
+            else:
+                await _finished(handler(connection, parts, done))
+
+        if connection.is_persistent and self._room.lacking(connection, _wanted(parts)):
+            return wait_first()
+        return handler(connection, parts, done)
+
+    def _subscribe_now(self, connection: Connection, parts: list[_Part], done: Done) -> Blocking:
         self._apply_quota(connection, [part for part in parts if not part.request.by_administrator])
         self._refuse_excess(connection, parts, ReasonCode.QUOTA_EXCEEDED)
         filters = _accepted(parts)
@@ -243,14 +269,7 @@ class PacketHandler:
         """Refuse the changes that a persistent session has no room to keep."""
         if not connection.is_persistent:
             return
-        wanted: dict[str, Subscription | None] = {}
-        for part in parts:
-            for position, filter in part.accepted():
-                version = None
-                if asked := part.request.subscriptions:
-                    version = Subscription(asked[position].qos, asked[position].no_local)
-                wanted[parse_exclusive(filter) or filter] = version
-        if refused := set(self._transitions.excess(connection, wanted)):
+        if refused := set(self._room.refuse(connection, _wanted(parts))):
             names = (filter for filter in _accepted(parts) if (parse_exclusive(filter) or filter) in refused)
             reasons = dict.fromkeys(names, reason)
             for part in parts:
@@ -323,7 +342,10 @@ class PacketHandler:
         self._writer.put(connection, subscription, durable)
         return subscription
 
-    def _unsubscribe(self, connection: Connection, parts: list[_Part], done: Done) -> None:
+    def _unsubscribe(self, connection: Connection, parts: list[_Part], done: Done) -> Blocking:
+        return self._when_room(self._unsubscribe_now, connection, parts, done)
+
+    def _unsubscribe_now(self, connection: Connection, parts: list[_Part], done: Done) -> None:
         self._refuse_excess(connection, parts, UNSUBSCRIBE_REFUSED)
         begun, written = self._begin(connection, parts, done)
         removed = []
@@ -391,7 +413,7 @@ class PacketHandler:
     ) -> Iterator[PendingWrites]:
         """For a block that changes these filters. Calls back once the change applies to all later publishes."""
         plain = (parse_exclusive(filter) or filter for filter in filters)
-        before = {filter: self._registry.get(connection, filter) for filter in plain}
+        before = held_versions(self._registry, connection, plain)
         writes = PendingWrites(lambda: finish(done))
         yield writes
         finish: Callable[[Done], None] = self._transitions.begin(connection, before, is_revoked=is_revoked)
@@ -404,6 +426,30 @@ class PacketHandler:
 
 def _accepted(parts: Iterable[_Part]) -> list[str]:
     return [filter for part in parts for _, filter in part.accepted()]
+
+
+def _halves(parts: list[_Part]) -> tuple[list[_Part], list[_Part]]:
+    if len(parts) > 1:
+        return parts[: len(parts) // 2], parts[len(parts) // 2 :]
+    request, span = parts[0].request, parts[0].span
+    middle = (span.start + span.stop) // 2
+    return [_Part(request, slice(span.start, middle))], [_Part(request, slice(middle, span.stop))]
+
+
+async def _finished(blocking: Blocking) -> None:
+    if blocking is not None:
+        await blocking
+
+
+def _wanted(parts: Iterable[_Part]) -> Versions:
+    wanted: dict[str, Subscription | None] = {}
+    for part in parts:
+        for position, filter in part.accepted():
+            version = None
+            if asked := part.request.subscriptions:
+                version = Subscription(asked[position].qos, asked[position].no_local)
+            wanted[parse_exclusive(filter) or filter] = version
+    return wanted
 
 
 def _has_same_options(held: Subscription, wanted: packets.Subscription, request: _Request) -> bool:

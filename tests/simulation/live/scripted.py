@@ -11,11 +11,12 @@ from contextlib import asynccontextmanager
 import pytest
 
 from edge.gateway.matching import history
-from edge.gateway.subscriptions import transitions
+from edge.gateway.subscriptions import history_room, transitions
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel, Subscribe, Subscription, Unsubscribe
 from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
+from tests.edge.mqtt.test_reading import read_all
 from tests.live.device import V5, Device, device
 from tests.live.peers import Peer
 from tests.live.raw import raw_connection
@@ -144,8 +145,8 @@ async def test_a_queue_is_sent_as_it_was_routed_after_hundreds_of_changes(connec
 async def test_changes_are_slowed_and_then_refused_until_the_queue_is_read(
     connected, publish, client_id, monkeypatch
 ):
-    monkeypatch.setattr(transitions, "_MAX_BYTES", 4_000)
-    for module in (history, transitions):
+    monkeypatch.setattr(history_room, "_MAX_BYTES", 4_000)
+    for module in (history, history_room, transitions):
         monkeypatch.setattr(module, "PUBLISH_MS", 2_000)
     clock = asyncio.get_running_loop().time
     async with connected() as client:
@@ -167,12 +168,47 @@ async def test_changes_are_slowed_and_then_refused_until_the_queue_is_read(
         assert clock() - began_at < 1
 
 
+@pytest.mark.parametrize("kind", PERSISTENT)
+async def test_a_client_that_reads_its_queue_is_never_refused(connected, publish, client_id, monkeypatch):
+    """Its last packet alone has more filters than the history can hold."""
+    monkeypatch.setattr(history_room, "_MAX_BYTES", 4_000)
+    for module in (history, history_room, transitions):
+        monkeypatch.setattr(module, "PUBLISH_MS", 20_000)
+    filters = [f"{client_id}/{number}" for number in range(40)]
+    async with connected() as client:
+        await client.change((f"{client_id}/#", 0), ("busy", 1))
+        await client.change(*((filter, 1) for filter in filters))
+        publishing = asyncio.create_task(publish(["busy"] * 20, 1))
+        reasons = []
+        for start, end in ((0, 1), (1, 10), (10, 40)):
+            client.raw.send(Unsubscribe(end, tuple(filters[start:end])))
+        while len(reasons) < len(filters):
+            [packet] = read_all([await client.raw.packet(seconds=120)], client.raw.version)
+            if isinstance(packet, Publish):
+                client.raw.send(PubAck(packet.packet_id))
+            else:
+                reasons += packet.reason_codes
+        await publishing
+    assert reasons == [ReasonCode.SUCCESS] * len(filters)
+
+
+@pytest.mark.parametrize("kind", ["device"])
+async def test_filters_that_do_not_overlap_change_at_once(connected, client_id, monkeypatch):
+    monkeypatch.setattr(history_room, "_MAX_BYTES", 1)
+    levels = [(f"{client_id}/{number}/{qos}/#", qos) for number in range(30) for qos in (0, 1)]
+    async with connected() as client:
+        assert await client.change(*levels) == [qos for _, qos in levels]
+        for overlapping in (f"{client_id}/7/+/x/#", f"{client_id}/7/0/x/+", f"{client_id}/#"):
+            assert await client.change((overlapping, 1)) == [ReasonCode.QUOTA_EXCEEDED]
+        assert not any(await client.change(*((filter, None) for filter, _ in levels)))
+
+
 async def test_an_mqtt_3_client_is_disconnected_if_it_may_not_unsubscribe(stack, unique, monkeypatch):
     client_id = unique("device")
     async with device(stack.mqtt[0], client_id) as client:
         await client.subscribe(f"{client_id}/#", 0)
         await client.subscribe(client_id, 1)
-        monkeypatch.setattr(transitions, "_MAX_BYTES", 1)
+        monkeypatch.setattr(history_room, "_MAX_BYTES", 1)
         client.raw.send(Unsubscribe(2, (client_id,)))
         assert not await client.raw.packet()
 
