@@ -149,9 +149,9 @@ def _decode_wanted(
     """Each record of the wanted clients. Their `keys` spare decoding those of all others."""
     for key, message in zip(map(KafkaMessage.key, batch), batch, strict=True):
         is_wanted = key in keys or (key and not key[0] and not keys.isdisjoint(key.split(LIST_SEPARATOR)))
-        if is_wanted and (
-            own := [record for record in _decode(message, wanted) if record.client_id in wanted]
-        ):
+        if not is_wanted:
+            continue
+        if own := [record for record in _decode(message, wanted) if record.client_id in wanted]:
             yield own
 
 

@@ -22,7 +22,7 @@ from sluicemq.contracts import retained_record, session_event
 from sluicemq.contracts.hooked_record import INTENT, PASSED_PREFIX, Notice
 from sluicemq.contracts.link.port import InboundMessage, Result
 from sluicemq.contracts.partitioner import partition_of
-from sluicemq.contracts.record_sizes import ENVELOPE_BYTES, packet_limit, record_bytes
+from sluicemq.contracts.record_sizes import ENVELOPE_BYTES, packet_limit
 from sluicemq.contracts.retained_record import Acceptance, RetainedRecord
 from sluicemq.contracts.session_event import ExchangesChanged
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
@@ -75,7 +75,7 @@ class BatchPublisher:
 
     def prepare(self, messages: Sequence[InboundMessage]) -> list[Prepared | Result]:
         """Pass the barrier (I2) and the quotas. Returns for each message what to `write`, or why it is rejected."""
-        sizes = list(map(_size_of, messages))
+        sizes = [message.record_bytes for message in messages]
         if max(sizes, default=0) > self._max_bytes:  # the cluster may allow more than the default
             packet_bytes = packet_limit(record_limit(self._kafka, self._topics.publishes))
             self._max_bytes = packet_bytes + ENVELOPE_BYTES + _ADDED_BYTES
@@ -143,7 +143,7 @@ class BatchPublisher:
         transaction.flush()
         retained = {index: publish.message for index, publish in enumerate(prepared) if publish.accepted}
         found = self._routes.of(
-            [(message.topic, message.qos, _size_of(message)) for message in retained.values()],
+            [(message.topic, message.qos, message.record_bytes) for message in retained.values()],
             are_retained=True,
         )
         routed = list(prepared)
@@ -184,10 +184,8 @@ class BatchPublisher:
     ) -> None:
         message, routes, accepted, slot, added = prepared
         if is_left_to_hooks and accepted is not None:
-            added = [
-                accepted.header,
-                *added,
-            ]  # by this header, the router knows that the value is not stored yet
+            # By this header, the router knows that the value is not stored yet.
+            added = [accepted.header, *added]
         topic, key, headers, partition = self._records.of(message, routes, slot, added)
         if isinstance(message, HookedMessage):
             partition = self._partitioner.partition(key)
@@ -212,7 +210,3 @@ class BatchPublisher:
                 client_id.encode(),
                 on_delivery=report,
             )
-
-
-def _size_of(message: InboundMessage) -> int:
-    return record_bytes(message.topic.encode(), message.payload, message.headers)

@@ -19,7 +19,7 @@ _SLOT_BYTES = 64  # the id in the key, and the due time
 
 def delayed_bytes(message: InboundMessage) -> int:
     """About the size of a message's record in `tbmq.msg.delayed`."""
-    return record_bytes(message.topic.encode(), message.payload, message.headers) + _SLOT_BYTES
+    return message.record_bytes + _SLOT_BYTES
 
 
 class DelayedQuota:

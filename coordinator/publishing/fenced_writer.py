@@ -145,8 +145,4 @@ def _report(batch: list[_Write], results: Results) -> None:
 def _size(item: Prepared | Record) -> int:
     if isinstance(item, Record):
         return record_bytes(item.key, item.value, item.headers)
-    message = item.message
-    routes = item.routes
-    return record_bytes(message.topic.encode(), message.payload, message.headers) + len(
-        routes[1] if routes else b""
-    )
+    return item.message.record_bytes + (len(item.routes[1]) if item.routes else 0)

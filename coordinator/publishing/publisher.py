@@ -23,7 +23,7 @@ from coordinator.publishing.records import Prepared, PublishRecords
 from coordinator.subscriptions.pending_routes import PendingRoutes, RoutesTooLargeError
 from coordinator.subscriptions.route_headers import Header, MakeRoom
 from sluicemq.contracts.link.port import FENCED, InboundMessage, Result
-from sluicemq.contracts.record_sizes import record_bytes, room_for_routes
+from sluicemq.contracts.record_sizes import room_for_routes
 from sluicemq.kafka_io import KafkaError, KafkaException, Message
 from sluicemq.kafka_io.barrier import LogBarrier
 from sluicemq.kafka_io.batching import EXCHANGE_PAUSES
@@ -134,8 +134,7 @@ class Publisher:
         try:
             routes = self._routes.header(message.topic, message.qos)
         except RoutesTooLargeError:  # only now is the record worth measuring
-            size = record_bytes(message.topic.encode(), message.payload, message.headers)
-            routes = self._routes.header(message.topic, message.qos, room_for_routes(size))
+            routes = self._routes.header(message.topic, message.qos, room_for_routes(message.record_bytes))
         outcome = self._decision.decide(message, routes, self._routes.version(message.qos), can_wait=True)
         if not isinstance(outcome, Prepared):
             message.settle(outcome)

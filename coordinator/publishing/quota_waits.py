@@ -8,7 +8,6 @@ from collections.abc import Callable
 
 from coordinator.allowance import StartupAllowance
 from sluicemq.contracts.link.port import InboundMessage, Result
-from sluicemq.contracts.record_sizes import record_bytes
 
 _MAX_BYTES = 16 << 20  # a quarter of the default `MQTT_MAX_HELD_BYTES`, so that they pause no other client
 _CHECK_SECONDS = 0.25
@@ -36,7 +35,7 @@ class QuotaWaits:
         if self._bytes >= _MAX_BYTES:
             message.settle(_NO_ROOM)
             return
-        self._bytes += _size(message)
+        self._bytes += message.record_bytes
         self.connections.setdefault(message.connection_id, []).append(message)
 
     def _check(self, first: InboundMessage, allowance: StartupAllowance) -> None:
@@ -44,9 +43,5 @@ class QuotaWaits:
             self._loop.call_later(_CHECK_SECONDS, self._check, first, allowance)
             return
         messages = self.connections.pop(first.connection_id)
-        self._bytes -= sum(map(_size, messages))
+        self._bytes -= sum(message.record_bytes for message in messages)
         self._resume(messages)
-
-
-def _size(message: InboundMessage) -> int:
-    return record_bytes(message.topic.encode(), message.payload, message.headers)

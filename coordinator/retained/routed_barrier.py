@@ -82,7 +82,7 @@ class RoutedBarrier:
 
     async def _pass(self, waiters: list[Waiter]) -> None:
         logs = {waiter.log for waiter in waiters}
-        if not logs or self._stopping.is_set():
+        if self._stopping.is_set():
             return
         offsets = await asyncio.get_running_loop().run_in_executor(self._thread, self._prove, logs)
         if len(self._routed) > _REMEMBERED:
@@ -92,8 +92,6 @@ class RoutedBarrier:
             waiter.passed()
 
     async def _read_position(self, callbacks: list[Callable[[], None]]) -> None:
-        if not callbacks:
-            return
         self._position = await asyncio.to_thread(
             read_position, self._kafka, self._topics, self._stopping.is_set
         )

@@ -21,9 +21,8 @@ from sluicemq.contracts.persisted_record import MESSAGE_BYTES, Message
 
 PORTION, PORTION_BYTES = 4_000, 4 << 20
 """Of one read, and so of one transaction. It has more messages than a batch can park meanwhile."""
-_LOGGED_SPAN = (
-    100_000  # offsets that one read of trimmed messages covers, so that other groups get their turns
-)
+_LOGGED_SPAN = 100_000
+"""Offsets that one read of trimmed messages covers, so that other groups get their turns."""
 REMEMBERED_BYTES = 4 << 20
 """Of one partition's newly parked messages. Of further ones it keeps only the offsets."""
 

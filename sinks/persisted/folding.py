@@ -179,9 +179,8 @@ class _Folding:
         lists = set()
         for message in self._added():
             own = message.memory_bytes - MESSAGE_BYTES
-            size += (
-                min(own, 2 * self._smallest_body) if message.offset in lists else own
-            )  # the rest is shared
+            # The rest is shared.
+            size += min(own, 2 * self._smallest_body) if message.offset in lists else own
             lists.add(message.offset)
         return size >= CHUNK_BYTES
 
@@ -199,15 +198,14 @@ class _Folding:
         self._unwritten = Counters()
         batch = fold.batch(self._smallest_body, self._log_start)
         counters = self._counters
-        expired = self._store.expired
-        discarded = self._store.discarded
-        past_ttl = self._store.past_ttl
+        lost_before = self._store.lost
         with self._counting_operations():
             counters.dropped += self._store.write(self._partition, batch)
         self.next_offset = batch.position.next_offset
-        counters.expired += self._store.expired - expired
-        counters.discarded += self._store.discarded - discarded
-        counters.past_ttl += self._store.past_ttl - past_ttl
+        lost = self._store.lost - lost_before
+        counters.expired += lost["message_expiry"]
+        counters.discarded += lost["session_ended"]
+        counters.past_ttl += lost["ttl"]
         counters.repeats += fold.repeated
         for client_id, changes in batch.clients.items():
             if changes.discarded:

@@ -13,9 +13,8 @@ _PREFIX = b"integration/"
 
 def read_positions(kafka: Kafka, topics: KafkaTopics) -> dict[str, str]:
     """Raises `KafkaException`."""
-    end = Offsets(kafka, committed=False).end(
-        topics.positions
-    )  # an open transaction must not hide a position
+    # An open transaction must not hide a position.
+    end = Offsets(kafka, committed=False).end(topics.positions)
     return {
         key.removeprefix(_PREFIX).decode(errors="replace"): value.decode(errors="replace")
         for record in RangeReader(kafka).latest(topics.positions, 0, 0, end)

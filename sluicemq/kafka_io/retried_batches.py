@@ -24,7 +24,7 @@ class RetriedBatches[Item]:
         """Prepare the queue.
 
         Args:
-            work: Processes one batch.
+            work: Processes one batch, which is never empty.
             is_wanted: Filters the items before each attempt.
             failures: The exceptions of an outage. After any other, the items are retried one by one.
             what: What is being read, for the log; `%d` is the number of items.
@@ -60,7 +60,8 @@ class RetriedBatches[Item]:
             batch = [item for item in self._waiting[:most] if self._is_wanted(item)]
             del self._waiting[:most]
             try:
-                await self._work(batch)
+                if batch:
+                    await self._work(batch)
             except self._failures as error:
                 log.warning(f"Cannot read {self._what}; retrying: %s", len(batch), error)
             except Exception as error:  # one client's data must not end the node, or fail the others

@@ -4,6 +4,7 @@ All methods block, are thread-safe and may raise StoreUnavailableError.
 """
 
 import sys
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
@@ -131,25 +132,12 @@ class Store(Protocol):
 
     drops: DropRanking
     """Whose messages this object has dropped, by the reasons of `SinkState.dropped`."""
+    lost: Counter[str]
+    """How many messages this object's writes have given up, by the same reasons. Each write replaces the counter."""
 
     @property
     def operations(self) -> int:
         """The number of Redis commands or SQL statements (one per parameter row) that this object has issued."""
-        ...
-
-    @property
-    def expired(self) -> int:
-        """How many messages past their Message Expiry Interval this object has deleted from full queues."""
-        ...
-
-    @property
-    def discarded(self) -> int:
-        """How many stored messages this object has deleted at the end of their session."""
-        ...
-
-    @property
-    def past_ttl(self) -> int:
-        """How many trimmed messages this object's writes have found to be past their time to live."""
         ...
 
     def check_requirements(self, *, writes: bool = True) -> None:

@@ -91,8 +91,7 @@ class RedisStore(Store):
         self._limits = limits
         self._clock = clock
         self._operations = 0
-        self._lost: Counter[str] = Counter()
-        """What its writes have counted, by reason."""
+        self.lost = Counter()
         self.drops = DropRanking()
         self._emptied: Counter[int] = Counter()
         """By partition, the lines of `seen` that it has emptied since it last replaced that hash."""
@@ -103,21 +102,6 @@ class RedisStore(Store):
     def operations(self) -> int:
         """Commands issued, those within scripts too."""
         return self._operations
-
-    @property
-    def expired(self) -> int:
-        """See `Store`."""
-        return self._lost["message_expiry"]
-
-    @property
-    def discarded(self) -> int:
-        """See `Store`."""
-        return self._lost["session_ended"]
-
-    @property
-    def past_ttl(self) -> int:
-        """See `Store`."""
-        return self._lost["ttl"]
 
     @override
     def check_requirements(self, *, writes: bool = True) -> None:
@@ -152,7 +136,7 @@ class RedisStore(Store):
                 self.drops.add(name.decode(), reason.decode(), count)
                 lost[reason.decode()] += count
             with self._lock:
-                self._lost += lost
+                self.lost = self.lost + lost
             self._issued(commands)
             return lost["queue_limit"]
         self._issued(1)

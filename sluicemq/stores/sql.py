@@ -82,7 +82,8 @@ class SqlStore(Store):
         self._shown_url = shown_url
         self._limits = limits
         self._clock = clock
-        self._operations = self._expired = self._discarded = self._past_ttl = 0
+        self._operations = 0
+        self.lost = Counter()
         self.drops = DropRanking()
         self._lock = Lock()
         event.listen(engine, "before_cursor_execute", self._issued)
@@ -91,21 +92,6 @@ class SqlStore(Store):
     def operations(self) -> int:
         """Statements issued, counting each row of an executemany."""
         return self._operations
-
-    @property
-    def expired(self) -> int:
-        """See `Store`."""
-        return self._expired
-
-    @property
-    def discarded(self) -> int:
-        """See `Store`."""
-        return self._discarded
-
-    @property
-    def past_ttl(self) -> int:
-        """See `Store`."""
-        return self._past_ttl
 
     def check_requirements(self, *, writes: bool = True) -> None:
         """See `Store`. Opening the database has already checked its schema."""
@@ -142,9 +128,7 @@ class SqlStore(Store):
             # A concurrent writer inserted the partition's position first.
             raise StalePositionError(partition, None, None) from error
         with self._lock:
-            self._expired += lost["message_expiry"].total()
-            self._discarded += lost["session_ended"].total()
-            self._past_ttl += lost["ttl"].total()
+            self.lost = self.lost + Counter({reason: counts.total() for reason, counts in lost.items()})
         for reason, counts in lost.items():
             self.drops.extend((name, reason, count) for name, count in counts.items())
         return dropped

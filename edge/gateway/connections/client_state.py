@@ -136,9 +136,8 @@ class ClientState:
         """Delivers from that log, from just before CONNACK to the end of the connection."""
         self.history: SubscriptionHistory | None = None
         """The earlier subscriptions of its persistent session, while messages may predate a change."""
-        """The retained values that its persistent session was sent last."""
         self.has_lowered_qos_2 = False
-        """Whether that log has sent it a message at QoS 1 that was published at QoS 2."""
+        """Whether its session's log has sent it a message at QoS 1 that was published at QoS 2."""
         self.value_order: ValueOrder | None = None
         """Set once its persistent session has had a message with RETAIN."""
         self.move: Move | None = None

@@ -16,7 +16,7 @@ from edge.mqtt.reason_codes import ReasonCode, code_name
 from sluicemq.contracts.client_activity import PUBLISH
 from sluicemq.contracts.link.port import FENCED, Result
 from sluicemq.contracts.link.publishing import DELAYED_QUOTA_EXCEEDED, RETAINED_QUOTA_EXCEEDED
-from sluicemq.contracts.record_sizes import ENVELOPE_BYTES, record_bytes
+from sluicemq.contracts.record_sizes import ENVELOPE_BYTES
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 from sluicemq.formats.topics import DELAYED_PREFIX
 from sluicemq.kafka_config.timeouts import round_trip
@@ -159,7 +159,7 @@ class Ingress:
 
     def _is_oversize(self, message: PendingPublish) -> bool:
         """User properties are larger as headers than in the packet."""
-        return record_bytes(message.topic.encode(), message.payload, message.headers) > self._max_record
+        return message.record_bytes > self._max_record
 
 
 def _acknowledge(connection: Connection) -> None:

@@ -104,9 +104,8 @@ def _will(connection: Connection, packet: Connect) -> Publish | None:
 def _rejection(connection: Connection, packet: Connect, will: Publish | None) -> ReasonCode | None:
     if packet.properties.authentication_method is not None and connection.authentication_data is None:
         return ReasonCode.BAD_AUTHENTICATION_METHOD  # [MQTT-4.12.0-1]
-    if packet.client_id.startswith(
-        (SHARE_PREFIX, MEMBER_QUEUE_PREFIX)
-    ):  # share groups' messages have such keys
+    # Share groups' messages have such keys.
+    if packet.client_id.startswith((SHARE_PREFIX, MEMBER_QUEUE_PREFIX)):
         return ReasonCode.CLIENT_IDENTIFIER_NOT_VALID
     if connection.mount is None and packet.client_id.startswith(TENANT_ID_PREFIX):
         connection.core.end_detail = f"client ids that begin with {TENANT_ID_PREFIX} are those of tenants"

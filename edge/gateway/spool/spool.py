@@ -25,9 +25,8 @@ from sluicemq.telemetry.node.indicators import Indicators
 
 log = logging.getLogger(__name__)
 
-_BEHIND = (
-    5.0  # seconds that the oldest message may wait; if none is forwarded for so long, the edge is cut off
-)
+_BEHIND = 5.0
+"""Seconds that the oldest message may wait. If none is forwarded for so long, the edge is cut off."""
 _RECHECK = 0.25  # seconds between checks of that, while a retained message waits
 _CLOCKS = "clocks"  # the note that holds `SpoolBacklog.checked`
 _CHECKED_STREAMS = 32

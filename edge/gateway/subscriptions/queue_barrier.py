@@ -64,8 +64,6 @@ class QueueBarrier:
         (self._applications if _is_application(waiter.connection) else self._devices).add(waiter)
 
     async def _ask(self, waiters: list[_Waiter]) -> None:
-        if not waiters:
-            return
         applications = [
             waiter.connection.client_id for waiter in waiters if _is_application(waiter.connection)
         ]

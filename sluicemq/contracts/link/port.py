@@ -13,6 +13,7 @@ from enum import StrEnum
 from typing import NamedTuple, Protocol
 
 from sluicemq.contracts.link.messages import Event, Query, Request
+from sluicemq.contracts.record_sizes import record_bytes
 from sluicemq.contracts.retained_record import Acceptance
 from sluicemq.formats.headers import Headers
 
@@ -103,6 +104,11 @@ class InboundMessage:
         self.connection_id = connection_id
         self.exchange = exchange
         self.accepted = None
+
+    @property
+    def record_bytes(self) -> int:
+        """The size of its Kafka record, without routes."""
+        return record_bytes(self.topic.encode(), self.payload, self.headers)
 
     def is_withdrawn(self) -> bool:
         """Whether it must not be written any more; it is then settled with `FENCED`."""

@@ -382,7 +382,7 @@ async def test_without_a_limit_each_visit_goes_on_where_the_last_has_ended(clien
     await client.connect()
     await client.drain()
     await client.leave()
-    assert (await client.dropped(), store.past_ttl, store.backlog(0, "c").overflow) == (0, 0, None)
+    assert (await client.dropped(), store.lost["ttl"], store.backlog(0, "c").overflow) == (0, 0, None)
 
 
 @pytest.mark.integration
@@ -410,7 +410,7 @@ async def test_trimmed_messages_past_their_time_to_live_are_counted_instead(clie
     await client.connect()
     assert await client.edge.drain() == client.plain[old:]
     await client.leave()
-    assert (await client.dropped(), counted + store.past_ttl) == (0, old)
+    assert (await client.dropped(), counted + store.lost["ttl"]) == (0, old)
 
 
 @pytest.mark.integration

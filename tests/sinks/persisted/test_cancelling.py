@@ -4,6 +4,7 @@ import json
 import random
 from collections import Counter
 from dataclasses import asdict
+from typing import ClassVar
 from unittest.mock import Mock
 
 import pytest
@@ -125,7 +126,8 @@ def plain_fold(start, rows, counts):
 
 
 class RecordingStore:
-    operations = expired = discarded = past_ttl = 0
+    operations = 0
+    lost: ClassVar = Counter()
     drops = DropRanking()
 
     def __init__(self):

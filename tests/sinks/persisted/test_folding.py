@@ -1,8 +1,10 @@
 """Folding a partition without Spark: chunking, retried batches and concurrent writers."""
 
+from collections import Counter
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
+from typing import ClassVar
 
 import pytest
 
@@ -75,7 +77,8 @@ def test_a_concurrent_writer_is_detected(
     class Overtaken:
         """A store in which another writer commits first."""
 
-        operations = expired = discarded = past_ttl = 0
+        operations = 0
+        lost: ClassVar = Counter()
         drops = DropRanking()
         partition_position = store.partition_position
 

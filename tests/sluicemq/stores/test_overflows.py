@@ -110,7 +110,7 @@ def test_what_a_cache_has_trimmed_is_queued_until_its_session_ends(reopen, is_co
     assert store.backlog(0, "a").overflow == Overflow(0, 4, 5, 4, owed_from=0)
     assert (store.waiting(0, "a").messages, store.overflows(0)) == (5, {})
     assert write(store, replace(cleared(8), is_counted=is_counted)) == 0
-    assert (store.discarded, store.backlog(0, "a").overflow) == (6 * is_counted, None)
+    assert (store.lost["session_ended"], store.backlog(0, "a").overflow) == (6 * is_counted, None)
 
 
 def test_a_limit_that_is_set_or_removed_later_applies_from_then_on(reopen):
@@ -148,5 +148,7 @@ def test_a_sessions_end_counts_only_what_was_unacknowledged(reopen, is_counted):
     end = replace(cleared(11), is_counted=is_counted)
     batch = batch_for(store, acked(6, 0, 2), received(7, 3), message(8), message(9), acked(10, 8), end)
     assert store.write(0, batch) == 1
-    assert (store.discarded, batch.clients["a"].discarded) == ((2, {9}) if is_counted else (0, set()))
+    assert (store.lost["session_ended"], batch.clients["a"].discarded) == (
+        (2, {9}) if is_counted else (0, set())
+    )
     assert (store.overflows(0), store.counts().messages) == ({}, 0)

@@ -108,8 +108,7 @@ class Acknowledgements:
                     callback()
             self._pending.done(connection.client_id)
 
-        key = persisted_record.encode_key(
-            connection.handle.queue if connection.handle else connection.client_id
-        )
+        queue = connection.handle.queue if connection.handle else connection.client_id
+        key = persisted_record.encode_key(queue)
         value, headers = persisted_record.encode_event(kind, offsets)
         self._link.append(log, key, value, headers, done, connection_id=connection.id)

@@ -78,17 +78,17 @@ class RetainedDelivery:
 
     def add_filter(
         self, pending: PendingPacket, position: int, wanted: packets.Subscription, *, is_new: bool
-    ) -> FilterLookup | None:
-        """Call it before a filter's live delivery begins. Returns None if it gets no retained messages.
+    ) -> None:
+        """Call it before a filter's live delivery begins, to have its retained messages read.
 
         Retain Handling 0 gets them [MQTT-3.3.1-9], 1 only for a new subscription [MQTT-3.3.1-10], and 2 never
         [MQTT-3.3.1-11]. A shared subscription gets none (section 4.8.2).
         """
         handling = wanted.retain_handling
         if is_group(wanted.filter) or handling == _NEVER:
-            return None
+            return
         if handling == _ONLY_IF_NEW and not is_new:
-            return None
+            return
         holder = self._holders.setdefault((pending.connection, wanted.filter), Holder(pending.connection))
         lookup = FilterLookup(position, wanted.filter, holder, self.order.now(), is_new)
         pending.lookups.append(lookup)
@@ -96,7 +96,6 @@ class RetainedDelivery:
         if is_new:
             connection.held_messages = connection.held_messages or HeldMessages(connection.core.limits)
             connection.held_messages.begin(wanted.filter, lookup)
-        return lookup
 
     def durable(self, pending: PendingPacket, reasons: list[int], acknowledge: Callable[[], None]) -> None:
         """All records of a packet are settled: read, acknowledge, then send the copies."""

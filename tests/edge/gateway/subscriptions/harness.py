@@ -73,7 +73,7 @@ class FakeClient:
 
 
 class NothingRetained:
-    add_filter = asked = ended = left = staticmethod(lambda *_, **__: None)
+    add_filter = ended = left = staticmethod(lambda *_, **__: None)
 
     def begin(self, connection):
         return SimpleNamespace(connection=connection)
