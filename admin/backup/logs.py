@@ -108,9 +108,9 @@ class Logs:
         for record in self._current(self.topics.retained, _source):
             key = record.key() or b""
             if record.value() and (not key.startswith(b"$SYS/") or key == TRANSFORMATIONS_TOPIC.encode()):
-                *published, accepted, _ = record_headers(record)
-                is_dated = accepted[0] == retained_record.ACCEPTED_AT
-                yield Message(record.key(), record.value(), [*published, accepted] if is_dated else published)
+                headers = record_headers(record)
+                stored = retained_record.decode(key, record.value(), headers, record.timestamp()[1])
+                yield Message(key, record.value(), [*headers[:-2], stored.accepted.header])
 
     def _current(self, topic: str, source: Callable[[Record], tuple[int, int]]) -> Iterator[Record]:
         """Each key's last record, unless an earlier one has a later `source`. Only the keys are kept in memory."""

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from sluicemq.contracts import publish_record, retained_record
 from sluicemq.contracts.kafka_topics import KafkaTopics
-from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.retained_record import Acceptance, RetainedRecord
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
 from sluicemq.kafka_io import Message
@@ -97,7 +97,10 @@ class Search:
             for record in self._reader.records(self._topics.publishes, number, offset, offset + 1):
                 with suppress(RecordError):
                     message = publish_record.decode(key, record.value(), record_headers(record))
-                    headers = retained_record.encode_headers(RetainedRecord(message, number, offset))
+                    accepted = Acceptance.of_written(message, record.timestamp()[1])
+                    headers = retained_record.encode_headers(
+                        RetainedRecord(message, number, offset, accepted)
+                    )
                     yield NewRecord(message.payload or None, key, headers)
 
     def _match(self, exchanges: Collection[BegunExchange], records: Iterator[Message]) -> None:

@@ -6,63 +6,53 @@ is written. It is still delivered, as it was acknowledged, and "locked" is repea
 who keeps the last message of a topic is left with the same value as the store.
 """
 
-from collections.abc import Callable, Sequence
+import logging
+from collections.abc import Callable, Collection, Sequence
 from copy import copy
 from dataclasses import replace
-from typing import NamedTuple
 
+from coordinator.publishing.latest_values import Value
 from coordinator.publishing.records import HookedMessage, Prepared
-from coordinator.retained.quota import RetainedQuota, clear_retain
+from coordinator.retained.quota import clear_retain
 from sluicemq.contracts import publish_record
 from sluicemq.contracts.hooked_record import PUBLISH, HookedRecord
 from sluicemq.contracts.link.port import InboundMessage
-from sluicemq.contracts.publish_record import PublishRecord
-from sluicemq.contracts.retained_record import Acceptance, RetainedRecord
+from sluicemq.contracts.retained_record import RetainedRecord
 from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.errors import RecordError
 
+log = logging.getLogger(__name__)
+
 _SKEW_MS = 1_000  # the nodes' clocks differ by less; between closer messages, the order of arrival decides
-
-
-class _Value(NamedTuple):
-    """A topic's latest value or deletion."""
-
-    message: PublishRecord
-    accepted: Acceptance
-    has_passed_hooks: bool = False
-    may_be_repeated: bool = True
 
 
 class LateValues:
     """For one thread."""
 
-    def __init__(self, quota: RetainedQuota, catch_up: Callable[[], None]) -> None:
-        """`catch_up` blocks until the view has all that is committed."""
-        self._view = quota.view
-        self._allowance = quota.allowance
-        self._catch_up = catch_up
+    def __init__(self, latest: Callable[[Collection[str], int], dict[str, Value]]) -> None:
+        """`latest` is `LatestValues.of`."""
+        self._latest = latest
 
     def sort_out(self, batch: Sequence[Prepared]) -> Sequence[Prepared]:
         """The same messages, the late ones without RETAIN, and then the repeats. Call it before writing any."""
         prompt_ms = epoch_ms() - _SKEW_MS
         doubtful = {
-            publish.message.topic
-            for publish in batch
+            publish.message.topic: publish.accepted.at_ms
+            for publish in reversed(batch)  # each topic's first
             if publish.accepted and publish.accepted.at_ms < prompt_ms
         }
-        # Spools and delayed messages are read only after the load, which must not hold up the node's own clients.
-        if not doubtful or self._allowance.is_loading:
+        if not doubtful:
             return batch
-        self._catch_up()
-        latest = {topic: self._stored(topic) for topic in doubtful}
+        latest = self._latest(doubtful, min(doubtful.values()))
         repeats: dict[str, Prepared] = {}
         sorted_out = list(batch)
+        presumed_deleted = []
         for index, publish in enumerate(batch):
             message = publish.message
             if message.topic not in doubtful or (value := _value_of(publish)) is None:
                 continue
             newest = latest[message.topic]
-            if newest is None or not _is_older(value, newest):
+            if not _is_older(value, newest):
                 latest[message.topic] = value
                 repeats.pop(message.topic, None)
                 continue
@@ -72,20 +62,18 @@ class LateValues:
             # Exactly once comes first.
             if newest.may_be_repeated and newest.message.qos < 2:
                 repeats[message.topic] = publish._replace(message=_repeat(newest, message), accepted=None)
+            elif not newest.message.retain:  # only its time is known, and that may be other topics'
+                presumed_deleted.append(message.topic)
+        if presumed_deleted:
+            log.warning(
+                "%d late messages are not retained: their topics, such as %r, seem to have been deleted since",
+                len(presumed_deleted),
+                presumed_deleted[0][:80],
+            )
         return [*sorted_out, *repeats.values()]
 
-    def _stored(self, topic: str) -> _Value | None:
-        if (stored := self._view.winner(topic)) is None:
-            return None
-        held = self._view.get(topic)
-        is_withheld = held is not None and self._view.withholds(held)
-        may_have_expired = stored.is_deletion and stored.record.properties.message_expiry is not None
-        return _Value(
-            stored.record, stored.accepted, stored.stamp is not None, not (is_withheld or may_have_expired)
-        )
 
-
-def _value_of(publish: Prepared) -> _Value | None:
+def _value_of(publish: Prepared) -> Value | None:
     message = publish.message
     if publish.accepted is None:
         return None
@@ -93,10 +81,10 @@ def _value_of(publish: Prepared) -> _Value | None:
         record = publish_record.decode(message.topic.encode(), message.payload, message.headers)
     except RecordError:  # from another producer; the view skips it
         return None
-    return _Value(record, publish.accepted, isinstance(message, HookedMessage))
+    return Value(record, publish.accepted, isinstance(message, HookedMessage))
 
 
-def _is_older(value: _Value, stored: _Value) -> bool:
+def _is_older(value: Value, stored: Value) -> bool:
     """The messages of one node, or of the inbox, arrive in order, whatever their clocks say."""
     is_either_due = value.accepted.was_due or stored.accepted.was_due
     if value.message.node == stored.message.node and not is_either_due:
@@ -104,7 +92,7 @@ def _is_older(value: _Value, stored: _Value) -> bool:
     return value.accepted.at_ms + _SKEW_MS < stored.accepted.at_ms
 
 
-def _repeat(newest: _Value, late: InboundMessage) -> InboundMessage:
+def _repeat(newest: Value, late: InboundMessage) -> InboundMessage:
     """Without RETAIN, and at QoS 0 only if the late message is, so that both take the same path to each client."""
     record = replace(newest.message, qos=min(late.qos, 1), retain=False)
     if newest.has_passed_hooks:

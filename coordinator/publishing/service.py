@@ -14,6 +14,7 @@ from coordinator.publishing.edge_probes import EdgeProbes
 from coordinator.publishing.fenced_writer import FencedWriter
 from coordinator.publishing.hooked_retention import HookedRetention
 from coordinator.publishing.late_values import LateValues
+from coordinator.publishing.latest_values import LatestValues
 from coordinator.publishing.node_transactions import NodeTransactions
 from coordinator.publishing.prober import Prober
 from coordinator.publishing.publisher import Publisher
@@ -97,9 +98,8 @@ class PublishingService:
     def batch_publisher(self, is_stopping: Callable[[], bool]) -> BatchPublisher:
         """A publisher for a thread. Call this in the event loop."""
         routes = self.route_headers(is_stopping)
-        quota = self._retained.quota
-        late = LateValues(quota, self._retained.barrier(is_stopping).catch_up)
-        return BatchPublisher(self._context, routes, self._decision, quota, late)
+        late = LateValues(LatestValues(self._context, self._retained, is_stopping).of)
+        return BatchPublisher(self._context, routes, self._decision, self._retained.quota, late)
 
     def route_headers(self, is_stopping: Callable[[], bool]) -> RouteHeaders:
         """The same for a thread that writes its messages itself."""

@@ -46,6 +46,11 @@ class AwaitedValues:
         awaited.last_offset = max(awaited.last_offset, notice.offset)
         self._by_topic.put(notice.topic, of_topic)
 
+    def positions(self, topic: str) -> list[tuple[int, int]]:
+        """Where in `tbmq.msg.all` a topic's last awaited messages are. Any thread may call it."""
+        of_topic = dict(self._by_topic.get(topic) or {})
+        return [(partition, awaited.last_offset) for partition, awaited in of_topic.items()]
+
     def after(self, filters: Iterable[str], proceed: Callable[[], None]) -> None:
         """Call back, perhaps at once, when the messages that match these filters by now have passed."""
         found = (of_topic for filter in filters for of_topic in self._by_topic.find(filter) if of_topic)

@@ -52,8 +52,8 @@ class RetainedService:
         self.reviews = Reviews(
             self.view, context.topics.publishes, context.partitioner, context.publish_appender
         )
-        self._awaited = AwaitedValues()
-        self._updates = ViewUpdates(self.view, self.quota, repairs, counters, self.reviews, self._awaited)
+        self.awaited = AwaitedValues()
+        self._updates = ViewUpdates(self.view, self.quota, repairs, counters, self.reviews, self.awaited)
         starts = dict.fromkeys(range(partitions), 0)
         self._tail = LogTail(context.reader, topic, starts, self._updates.take, compact_retained)
         self._barrier = LogBarrier(context.kafka, topic, partitions, self._tail, _call_each)
@@ -104,7 +104,7 @@ class RetainedService:
                 self._barrier.enter(after_barriers)
 
         def after_barriers() -> None:
-            self._awaited.after(filters, partial(self.reviews.after, filters, proceed))
+            self.awaited.after(filters, partial(self.reviews.after, filters, proceed))
 
         self._barrier.enter(after_first_barrier)
 
@@ -114,7 +114,7 @@ class RetainedService:
             if not peer.is_closed:
                 answer(ReplacedCopies(tuple(replaced)))
 
-        self._barrier.enter(partial(self._awaited.after, [topic for topic, _, _ in query.copies], compare))
+        self._barrier.enter(partial(self.awaited.after, [topic for topic, _, _ in query.copies], compare))
 
     def _snapshot(self) -> Snapshot:
         return tuple(self._tail.positions.values())

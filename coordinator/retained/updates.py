@@ -59,7 +59,9 @@ class ViewUpdates:
                 if key.startswith(NOTICE_PREFIX):
                     self._take_notice(Notice.decode(key, record_headers(message)))
                     continue
-                record = retained_record.decode(key, message.value(), record_headers(message))
+                record = retained_record.decode(
+                    key, message.value(), record_headers(message), message.timestamp()[1]
+                )
             except RecordError as error:
                 self._counters.poison_records += 1
                 log.warning("Skipping retained record %d:%d: %s", *position_of(message), error)

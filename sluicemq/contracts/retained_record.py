@@ -57,6 +57,11 @@ class Acceptance(NamedTuple):
             return UNDATED
         return cls(h.number(ACCEPTED_AT, value.removesuffix(_DUE), 1 << 53), value.endswith(_DUE))
 
+    @classmethod
+    def of_written(cls, message: PublishRecord, timestamp_ms: int) -> Acceptance:
+        """For a record without the header. A spool has noted an earlier time than Kafka's, which is -1 if unknown."""
+        return cls(max(min(message.properties.published_at_ms or timestamp_ms, timestamp_ms), 0))
+
 
 UNDATED = Acceptance()
 
@@ -136,8 +141,12 @@ def encode_headers(retained: RetainedRecord) -> h.Headers:
     ]
 
 
-def decode(key: bytes | None, value: bytes | None, headers: RecordHeaders | None) -> RetainedRecord:
+def decode(
+    key: bytes | None, value: bytes | None, headers: RecordHeaders | None, written_at_ms: int = 0
+) -> RetainedRecord:
     """Decode a record. The broker's two headers are read from the end, so a publisher cannot forge them.
+
+    Without `accepted-at`, it counts from `written_at_ms`, its Kafka timestamp.
 
     Raises:
         RecordError: It is malformed.
@@ -156,7 +165,9 @@ def decode(key: bytes | None, value: bytes | None, headers: RecordHeaders | None
         raise RecordError(f"header {h.ID} is {id!r}: expected a Kafka partition and offset")
     record.retain = True
     stamp = decode_stamp(headers[:-2]) if headers else None
-    return RetainedRecord(record, partition, offset, Acceptance.decode(h.first(last, ACCEPTED_AT)), stamp)
+    header = h.first(last, ACCEPTED_AT)
+    accepted = Acceptance.of_written(record, written_at_ms) if header is None else Acceptance.decode(header)
+    return RetainedRecord(record, partition, offset, accepted, stamp)
 
 
 def decode_stamp(headers: RecordHeaders) -> HookStamp | None:

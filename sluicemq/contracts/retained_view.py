@@ -13,6 +13,7 @@ from enum import Enum, auto
 import msgspec
 
 from sluicemq.contracts.deadlines import push_deadline
+from sluicemq.contracts.deletion_times import DeletionTimes
 from sluicemq.contracts.hooked_record import TRANSFORMATIONS_TOPIC, is_transformable
 from sluicemq.contracts.publish_record import NO_PROPERTIES, MessageProperties, PublishRecord
 from sluicemq.contracts.retained_record import Acceptance, HookStamp, RetainedRecord
@@ -22,7 +23,7 @@ from sluicemq.formats.mount_points import TENANT_ID_PREFIX, split_client_id
 from sluicemq.formats.system_topics import SYSTEM_PREFIX
 
 _DELETIONS = 10_000
-"""How many recent deletions are remembered, to recognize an older message that follows one."""
+"""How many recent deletions are kept whole, to recognize an older message that follows one."""
 _DELETION_BYTES = 16 << 20  # they have no payload, but a topic and properties
 
 
@@ -117,6 +118,8 @@ class RetainedView:
         self._highest: dict[int, int] = {}
         self._sequence = 0
         self._deletion_bytes = 0
+        self.earlier_deletions = DeletionTimes()
+        """Those that `winner` no longer returns."""
         self.charged_messages = self.charged_bytes = 0
         """What counts towards the quota."""
         self.tenant_messages: Counter[str] = Counter()
@@ -237,7 +240,9 @@ class RetainedView:
         self._deletions[deletion.topic] = deletion
         self._deletion_bytes += charged_bytes(deletion.record, deletion.stamp)
         while len(self._deletions) > _DELETIONS or self._deletion_bytes > _DELETION_BYTES:
-            self._forget(next(iter(self._deletions)))
+            oldest = next(iter(self._deletions.values()))
+            self.earlier_deletions.add(oldest.topic, oldest.accepted.at_ms)
+            self._forget(oldest.topic)
 
     def _forget(self, topic: str) -> None:
         if (deletion := self._deletions.pop(topic, None)) is not None:

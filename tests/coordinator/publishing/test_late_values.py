@@ -1,14 +1,20 @@
 """A late message loses RETAIN to a newer value, and to nothing else."""
 
 from itertools import count
+from types import SimpleNamespace
+from unittest.mock import DEFAULT, patch
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from coordinator.publishing import latest_values
 from coordinator.publishing.late_values import LateValues
 from coordinator.publishing.records import Prepared
+from coordinator.retained.awaited import AwaitedValues
 from coordinator.retained.quota import RetainedQuota
 from sluicemq.contracts import publish_record
+from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.link.port import InboundMessage
 from sluicemq.contracts.publish_record import PublishRecord
 from sluicemq.contracts.retained_record import Acceptance, RetainedRecord
@@ -26,10 +32,26 @@ def value(number, node, at_ms, qos=1, *, was_due=False, payload=None):
     return Prepared(message, accepted=Acceptance(at_ms, was_due))
 
 
+def late_values(view, catch_up=lambda: None):
+    context = SimpleNamespace(kafka=None, topics=KafkaTopics(), partitions={KafkaTopics().retained: 1})
+    retained = SimpleNamespace(
+        view=view,
+        quota=RetainedQuota(view, 0, 0, Counters()),
+        awaited=AwaitedValues(),
+        barrier=lambda _: SimpleNamespace(catch_up=catch_up),
+    )
+    with patch.multiple(latest_values, Offsets=DEFAULT, RangeReader=DEFAULT):
+        return LateValues(latest_values.LatestValues(context, retained, lambda: False).of)
+
+
+def record_of(topic, payload, at_ms):
+    return RetainedRecord(PublishRecord(topic, payload, "c", "gw1", 1, True), 0, 0, Acceptance(at_ms))
+
+
 def published(values, batch):
     """The records as subscribers get them, and the payload that stays retained."""
     view, offsets, records = RetainedView(), count(), []
-    late = LateValues(RetainedQuota(view, 0, 0, Counters()), lambda: None)
+    late = late_values(view)
     for start in range(0, len(values), batch):
         for message, _, accepted, *_ in late.sort_out(values[start : start + batch]):
             records.append(publish_record.decode(b"t", message.payload, message.headers))
@@ -73,3 +95,20 @@ def test_a_will_stays_although_its_clients_earlier_message_follows():
 def test_a_value_at_qos_2_is_not_repeated():
     records, stored = published([value(2, "gw1", 9_000, qos=2), value(1, "edge1", 1_000)], 1)
     assert ([record.payload for record in records], stored) == ([b"2", b"1"], b"2")
+
+
+def test_a_value_counts_if_only_its_intent_was_written_at_first():
+    view = RetainedView()
+    log = [[], [record_of("t", b"2", 9_000)]]
+    late = late_values(view, lambda: [view.take(record, 0) for record in log.pop(0)])
+    sorted_out = late.sort_out([value(1, "edge1", 1_000)])
+    assert [(message.payload, message.retain) for message, *_ in sorted_out] == [(b"1", False), (b"2", False)]
+
+
+@pytest.mark.parametrize(("at_ms", "is_retained"), [(7_000, False), (9_000, True)])
+def test_a_deletion_of_which_only_the_time_is_left_is_logged_and_not_repeated(at_ms, is_retained, caplog):
+    view = RetainedView()
+    for topic in ("t", *map(str, range(10_000))):
+        view.take(record_of(topic, b"", 9_000 if topic == "t" else 20_000), 0)
+    [publish] = late_values(view).sort_out([value(1, "edge1", at_ms)])
+    assert publish.message.retain == is_retained == ("'t', seem to have been deleted" not in caplog.text)

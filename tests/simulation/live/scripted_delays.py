@@ -12,6 +12,8 @@ from coordinator.intake.hooked import HookedSource
 from edge.client import ConnectionLostError
 from edge.mqtt.properties import Properties
 from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.wall_clock import epoch_ms
+from sluicemq.kafka_io.clients import new_producer
 from tests.chaos.plan import MOVED
 from tests.live.peers import Peer, eventually, peer
 from tests.simulation.cluster import KAFKA
@@ -138,3 +140,29 @@ async def test_a_subscriber_waits_for_an_acknowledged_value_however_long_the_rou
     async with peer(gateway, keep_alive=0) as subscriber:
         await subscriber.subscribe("door")
         assert await subscriber.payloads() == ["open"]
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+async def test_a_late_message_yields_to_a_value_that_is_still_in_the_hooks(hooked, is_deleted):
+    [gateway], cluster = hooked.mqtt, hooked.supervisor.cluster
+    router, newest = cluster.components["router"].process, "" if is_deleted else "locked"
+    async with peer(gateway) as publisher, peer(gateway) as watcher:
+        await publisher.publish("door", "open", retain=True)
+        await watcher.subscribe("door", qos=1)
+        assert await watcher.payloads() == ["open"]
+        router.freeze()
+        await asyncio.sleep(2 * IN_TRANSIT)
+        for payload in ["locked", ""][: 1 + is_deleted]:
+            await publisher.publish("door", payload, retain=True)
+        producer, headers = new_producer(KAFKA), [("qos", b"1"), ("retain", b"1")]
+        producer.produce(
+            cluster.topics.inbox, b"unlocked", b"door", timestamp=epoch_ms() - 3_000, headers=headers
+        )
+        await asyncio.to_thread(producer.flush, IN_TRANSIT)
+        await asyncio.sleep(IN_TRANSIT)
+        router.resume()
+        await asyncio.sleep(IN_TRANSIT)
+        assert (await watcher.payloads(3 + is_deleted))[-2:] == ["unlocked", newest]
+        await publisher.subscribe("door", qos=1)
+        await asyncio.sleep(IN_TRANSIT)
+        assert [message.payload for message in publisher.inbox] == ([] if is_deleted else [b"locked"])

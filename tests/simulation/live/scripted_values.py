@@ -13,7 +13,10 @@ import pytest
 from admin.stack.embedded import StackOptions
 from edge.mqtt.packets import PubAck, SubAck, Subscribe, Subscription, Will
 from edge.mqtt.properties import Properties
+from sluicemq.contracts import retained_view
 from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.retained_record import Acceptance
+from sluicemq.kafka_io.tail import LogTail
 from tests.live.peers import Peer
 from tests.live.raw import raw_connection
 from tests.simulation.cluster import Layout
@@ -126,6 +129,56 @@ async def test_a_spooled_message_replaces_an_older_value(at, connect, stored, to
         await (await connect(at["gw1"])).publish(topic, "unlocked", retain=True)
         await (await connect(at["edge1"])).publish(topic, "locked", retain=True)
     assert await stored() == [b"locked"]
+
+
+async def test_a_value_from_before_the_upgrade_counts_from_when_it_was_written(at, connect, stored, topic):
+    async with offline_edge():
+        spooling, moved = await connect(at["edge1"]), await connect(at["gw1"])
+        await spooling.publish(topic, "unlocked", retain=True)
+        await asyncio.sleep(5)
+        with patch.object(Acceptance, "header", ("subscriptions-read", b"")):
+            await moved.publish(topic, "locked", retain=True)
+    assert await stored() == [b"locked"]
+
+
+async def test_a_deletion_outlasts_any_number_of_later_ones(at, connect, stored, topic):
+    with patch.object(retained_view, "_DELETIONS", 1):
+        async with offline_edge():
+            spooling, moved = await connect(at["edge1"]), await connect(at["gw1"])
+            for name in (topic, f"{topic}/kept"):
+                await spooling.publish(name, "unlocked", retain=True)
+            await asyncio.sleep(5)
+            for name in (topic, f"{topic}/other"):
+                await moved.publish(name, retain=True)
+    assert await stored() == []
+    await moved.subscribe(f"{topic}/+", qos=1)
+    assert await moved.payloads() == ["unlocked"]
+
+
+async def test_a_gateway_that_is_still_loading_replaces_nothing_newer(stack, at, connect, stored, topic):
+    load, link, is_held = LogTail.load, broker.links["gw1"], True
+
+    async def held_load(tail):
+        while is_held and tail._topic == TOPICS.retained:  # noqa: ASYNC110 - it runs in the gateway's loop
+            await asyncio.sleep(1)
+        await load(tail)
+
+    with patch.object(LogTail, "load", held_load):
+        await lose(stack, "gw1")
+        stalled, other = await connect(at["gw1"]), await connect(at["gw2"])
+        await asyncio.sleep(30)
+        link.stalls = 1
+        late = [stalled.publish(name, "unlocked", retain=True) for name in (topic, f"{topic}/kept")]
+        publishing = asyncio.gather(*late)
+        await asyncio.sleep(1.5)
+        await other.publish(topic, "locked", retain=True)
+        link.stalls = 0
+        link.release()
+        await publishing
+        is_held = False
+    assert await stored() == [b"locked"]
+    await other.subscribe(f"{topic}/kept", qos=1)
+    assert await other.payloads() == ["unlocked"]
 
 
 async def test_a_will_above_the_quota_deletes_the_outdated_value(at, connect, stored, topic):

@@ -36,11 +36,13 @@ def test_golden_headers() -> None:
     assert retained_record.decode(b"a/b", b"21.5", headers) == RECORD
 
 
-def test_a_record_without_its_time_is_older_than_any_message() -> None:
-    headers = [*PUBLISHED, ("subscriptions-read", b"40,3"), ("id", b"2:17")]
-    assert retained_record.decode(b"a/b", b"21.5", headers) == RetainedRecord(
-        RECORD.record, 2, 17, Acceptance(0)
-    )
+@pytest.mark.parametrize(
+    ("noted", "timestamp", "at_ms"), [(None, 70, 70), (None, -1, 0), (b"50", 70, 50), (b"90", 70, 70)]
+)
+def test_a_record_without_its_time_counts_from_the_earliest_that_is_known(noted, timestamp, at_ms) -> None:
+    published_at = [("published-at", noted)] if noted else []
+    headers = [*PUBLISHED, *published_at, ("subscriptions-read", b"40,3"), ("id", b"2:17")]
+    assert retained_record.decode(b"a/b", b"21.5", headers, timestamp).accepted == Acceptance(at_ms)
 
 
 def test_a_tombstone_is_a_deletion() -> None:
