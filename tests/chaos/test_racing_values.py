@@ -40,3 +40,15 @@ def test_it_is_owed_even_if_a_gateway_fails_at_that_moment():
     client.receive(range(51, 200))
     traffic.fail(GATEWAY, "gw1", 60)
     assert traffic.violations() == [MISSING]
+
+
+@pytest.mark.parametrize(
+    ("is_persistent", "qos", "violations"), [(True, 1, 0), (True, 0, 1), (True, 2, 1), (False, 1, 1)]
+)
+def test_a_failure_repeats_only_a_queued_copy_at_qos_1(is_persistent, qos, violations):
+    traffic = Traffic(qos)
+    traffic.messages[0].retain = True
+    client = traffic.client(is_persistent=is_persistent).receive(range(200)).change("t", qos, 300)
+    client.receive([0, 0], at=301, retain=True)
+    traffic.fail(GATEWAY, "gw2", 300)
+    assert len(traffic.violations()) == violations

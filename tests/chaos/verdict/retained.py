@@ -178,7 +178,7 @@ def _may_be_in_spool(evidence: Evidence, value: Message, at: float) -> bool:
 def _check_copies(
     evidence: Evidence, subscriber: Subscriber, reception: Reception, subscribes: Sequence[Change]
 ) -> Iterator[Case]:
-    """Each SUBSCRIBE brings one copy. A coordinator's failure can repeat it below QoS 2."""
+    """Each SUBSCRIBE brings one copy. A coordinator's failure can repeat one that is queued at QoS 1."""
     case, session = Case(Guarantee.RETAINED, "copies"), subscriber.session
     copies = [Copy(session, arrival) for arrival in reception.arrivals if arrival.retain]
     deadlines = (
@@ -193,7 +193,7 @@ def _check_copies(
         repeats.append((copy.arrival, resent_to(evidence, subscriber, earlier, copy) if earlier else []))
     answered: dict[_Place, list[_Place]] = {}
     for arrival, causes in sorted(
-        repeats, key=lambda repeat: bool(repeat[1])
+        repeats, key=lambda repeat: (repeat[0].qos == 1, bool(repeat[1]))
     ):  # Those without an excuse choose first.
         value = reception.messages[arrival.number]
         asked = [
@@ -205,7 +205,7 @@ def _check_copies(
         if _assign(places, answered, set()):
             yield case
             continue
-        for _, subscribe in asked if arrival.qos < 2 else ():
+        for _, subscribe in asked if arrival.qos == 1 and session.is_persistent else ():
             for failure in evidence.history.failed(
                 subscribe.sent_at, subscribe.acknowledged_at, (GATEWAY, KAFKA)
             ):
