@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
+from functools import partial
 from typing import TYPE_CHECKING
 
 import pytest
@@ -11,9 +12,13 @@ from admin.clients.errors import ConflictError, NotFoundError
 from admin.clients.follower import UP
 from admin.stack.gateway import MqttAddress
 from edge.mqtt.properties import Properties
+from sluicemq.contracts import typed_json
 from sluicemq.contracts.publish_record import PublishRecord
+from sluicemq.contracts.router_record import KEY, POSITIONS, PositionRecord
 from sluicemq.contracts.session_event import Subscription
 from sluicemq.contracts.session_record import OFFLINE, SessionRecord
+from sluicemq.kafka_io.offsets import Offsets
+from sluicemq.kafka_io.writing import Writer
 from tests.live.peers import V5, Peer, within
 
 if TYPE_CHECKING:
@@ -38,6 +43,13 @@ async def connect(address: MqttAddress, client_id: str) -> Peer:
     return await Peer.connect(
         address, V5, client_id, clean_start=False, keep_alive=77, user_name="ann", properties=lasting
     )
+
+
+def mark_as_routed(cluster: Cluster) -> None:
+    """No router runs here, and a persistent session's SUBACK waits until its retained values are routed."""
+    ends = Offsets(cluster.kafka, committed=False).ends(cluster.topics.publishes)
+    position = PositionRecord(1, {str(partition): end for partition, end in ends.items()})
+    Writer(cluster.kafka).write(cluster.topics.router, KEY, typed_json.dump(position), partition=POSITIONS)
 
 
 class Operator:
@@ -71,8 +83,13 @@ class Operator:
 @pytest.mark.parametrize("role", ["combined", "edge"])
 @pytest.mark.long_repeats
 async def test_a_session_is_administered_from_connect_to_removal(
-    administered: AdministeredClients, start: Starting, unique: Callable[[str], str], role: str
+    administered: AdministeredClients,
+    cluster: Cluster,
+    start: Starting,
+    unique: Callable[[str], str],
+    role: str,
 ) -> None:
+    route = partial(mark_as_routed, cluster)
     if role == "edge":
         await start("co1", role="coordinator")
     (_, first), (_, other) = await start("gw1", role=role), await start("gw2", role=role)
@@ -93,6 +110,7 @@ async def test_a_session_is_administered_from_connect_to_removal(
 
     # subscribing it delivers the retained message
     await operator.do(cluster.publisher.publish, PublishRecord("r/1", b"kept", qos=1, retain=True))
+    await operator.do(route)
     await operator.do(cluster.subscribe, name, Subscription("r/+", 1, subscription_id=5))
     [got] = await visitor.take()
     assert (got.topic, got.payload, got.retain) == ("r/1", b"kept", True)

@@ -83,14 +83,15 @@ async def test_a_crash_between_delivery_and_commit_repeats_only_qos_1(scene):
         await scene.deliver(5)
 
 
-async def test_a_node_drops_what_a_successor_repeats_to_a_clean_session(scene):
+async def test_a_node_drops_the_qos_0_that_a_successor_repeats(scene):
     async with scene.members.member(scene.address, "a", persistent=False):
         await scene.deliver(1, qos=2)
         await scene.deliver(20, qos=0)
-        await scene.deliver(20)
+        queued = await scene.deliver(20)
         await crash(scene.dispatcher)
         assert scene.committed() == 1
         scene.start_dispatcher()
+        assert await scene.members.take(20) == queued
         await scene.deliver(5)
 
 
