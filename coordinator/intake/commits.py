@@ -15,6 +15,7 @@ from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
 from sluicemq.contracts.link.envelope import wrap
 from sluicemq.contracts.link.leases import Committed, encode_edge
 from sluicemq.contracts.link.port import Log, Result
+from sluicemq.contracts.subscription_record import SEQUENCE
 from sluicemq.kafka_io import KafkaError, TopicPartition
 from sluicemq.kafka_io.groups.role import GroupBatch
 from sluicemq.kafka_io.recipient_lists import Acknowledgement
@@ -77,7 +78,8 @@ class Commits:
         for effects in decided.values():
             for sequence, record in effects.subscriptions:
                 topic, partition = self._logs.destination(record.log, record.key)
-                records.append(Record(topic, record.key, record.value, record.headers, partition))
+                headers = [*record.headers, (SEQUENCE, b"%d" % sequence)]
+                records.append(Record(topic, record.key, record.value, headers, partition))
                 senders.append((effects.results, sequence))
         for (results, sequence), outcome in zip(senders, self._plain.try_all(records), strict=True):
             if isinstance(outcome, KafkaError):

@@ -3,6 +3,8 @@
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from sluicemq.contracts.subscription_record import NO_STAMP, Stamp
+
 _BUCKETS = 1 << 16
 _END, _AT = b"\xff", b"\xfe"  # neither occurs in UTF-8
 _UNKNOWN = (b"", b"", b"")
@@ -23,7 +25,7 @@ class Locations:
 
     It can cover the whole cluster, so it avoids an object per entry, which would triple its size. Each hash bucket is
     one immutable string: `_END`, then for each entry the key, `_AT`, the checksum of the record's value, `_AT`, its
-    `granted-at`, `_AT`, the location's number and `_END`.
+    stamp, `_AT`, the location's number and `_END`.
     """
 
     def __init__(self) -> None:
@@ -41,12 +43,13 @@ class Locations:
         found, _, number = self._entry(key)
         return found == b"%x" % checksum and self._locations[number].node == node
 
-    def granted_at(self, key: bytes) -> int:
-        """The time in a subscription's record; 0 if it has none, or for an unknown key."""
-        return int(self._entry(key)[1] or b"0", 16)
+    def stamp(self, key: bytes) -> Stamp:
+        """That of a subscription's record."""
+        granted_at, _, sequence = self._entry(key)[1].partition(b":")
+        return Stamp(int(granted_at, 16), int(sequence, 16)) if granted_at else NO_STAMP
 
     def replace(
-        self, key: bytes, location: Location | None, checksum: int = 0, granted_at_ms: int = 0
+        self, key: bytes, location: Location | None, checksum: int = 0, stamp: Stamp = NO_STAMP
     ) -> Location | None:
         """Set or delete a subscription's location; returns the previous one."""
         index = hash(key) % _BUCKETS
@@ -61,7 +64,7 @@ class Locations:
                 self._occupied[number][index // 8] &= ~(1 << index % 8)
         if location is not None:
             number = self._numbers.get(location) or self._register(location)
-            bucket += _AT.join((key, b"%x" % checksum, b"%x" % granted_at_ms, number)) + _END
+            bucket += _AT.join((key, b"%x" % checksum, b"%x:%x" % stamp, number)) + _END
             self._occupied[number][index // 8] |= 1 << index % 8
         self._buckets[index] = bucket
         return previous
@@ -75,7 +78,7 @@ class Locations:
                     yield before.rpartition(_END)[2].partition(_AT)[0]
 
     def _entry(self, key: bytes) -> Sequence[bytes]:
-        """The checksum, the time and the location's number; all are empty for an unknown key."""
+        """The checksum, the stamp and the location's number; all are empty for an unknown key."""
         if _END in key or _AT in key:
             return _UNKNOWN
         rest = self._buckets[hash(key) % _BUCKETS].partition(_END + key + _AT)[2]

@@ -93,8 +93,8 @@ class SubscriptionRequests:
                 self._delete_next(peer, keys, answer)
 
         for key in batch:
-            headers = encode_headers(self._state.locations.granted_at(key))  # its client may be moving
+            stamp = self._state.locations.stamp(key)  # its client may be moving
             self._state.locations.replace(key, None)  # the node needs no notification of these
-            self._logs.append(Log.SUBSCRIPTIONS, key, None, headers, written)
+            self._logs.append(Log.SUBSCRIPTIONS, key, None, encode_headers(stamp.granted_at_ms), written)
         if not batch:
             answer(LeftoversRemoved())

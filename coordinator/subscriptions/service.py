@@ -12,13 +12,12 @@ from coordinator.context import CoordinatorContext
 from coordinator.subscriptions.baseline import Baseline, read_baseline
 from coordinator.subscriptions.locations import Location
 from coordinator.subscriptions.requests import SubscriptionRequests
-from coordinator.subscriptions.state import SubscriptionState, compact_subscriptions
+from coordinator.subscriptions.state import SubscriptionState, compact_subscriptions, stamp_of
 from coordinator.subscriptions.tombstones import RecentTombstones
 from coordinator.subscriptions.view import SubscriptionView
-from sluicemq.contracts.subscription_record import decode_granted_at
 from sluicemq.kafka_io import Message
 from sluicemq.kafka_io.barrier import LogBarrier
-from sluicemq.kafka_io.records import position_of, record_headers
+from sluicemq.kafka_io.records import position_of
 from sluicemq.kafka_io.tail import LogTail
 
 
@@ -82,18 +81,11 @@ class SubscriptionService:
             value = record.value()
             if value is None:
                 self.tombstones.add(key)
-            if (node := self._state.apply(*position_of(record), key, value, _granted_at(record))) is not None:
+            if (node := self._state.apply(*position_of(record), key, value, stamp_of(record))) is not None:
                 lost[node].append(key)
         self.pending.snapshot()  # before the tail's positions let a thread pass the barrier
         for node, keys in lost.items():
             self._requests.contradicted(node, keys)
-
-
-def _granted_at(record: Message) -> int | None:
-    try:
-        return decode_granted_at(record_headers(record))
-    except UnicodeDecodeError, SystemError:  # a header's name that is not UTF-8
-        return None
 
 
 def _call_each(callbacks: list[Callable[[], None]]) -> None:

@@ -1,8 +1,9 @@
 """The cluster's subscriptions, built from the records of `tbmq.client.subscriptions`. No I/O."""
 
 import logging
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from contextlib import suppress
+from itertools import chain
 
 from coordinator.subscriptions.baseline import Baseline
 from coordinator.subscriptions.groups import ShareGroups
@@ -18,22 +19,23 @@ from sluicemq.contracts.subscription_record import (
     CLAIM_KIND,
     DEVICE_KIND,
     HELD,
+    NO_STAMP,
     NODE_KIND,
+    Stamp,
     SubscriptionRecord,
     node_of_plain_device,
 )
 from sluicemq.formats.errors import RecordError, TopicError
 from sluicemq.formats.topics import EXCLUSIVE_PREFIX, is_exclusive
 from sluicemq.kafka_io import Message
-from sluicemq.kafka_io.batches import last_per_key, offset_of
+from sluicemq.kafka_io.batches import offset_of
 from sluicemq.kafka_io.recipient_lists import NO_LISTS, RecipientLists
+from sluicemq.kafka_io.records import record_headers
 from sluicemq.telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 
-_CLOCKS_MS = (
-    1_000  # by which two owners' clocks may differ; a lost node's grant is seconds older than the next
-)
+_MOST_LATE = 3  # a claim, its record and a tombstone; reading all headers would slow a start severalfold
 _NO_CHECKSUM = -1
 _CLAIM = subscription_record.encode_key("", EXCLUSIVE_PREFIX)
 
@@ -67,17 +69,34 @@ class ExclusiveClaims:
             del self._holders[filter]
 
 
+def stamp_of(record: Message) -> Stamp:
+    """What a record's headers say of its age."""
+    try:
+        return subscription_record.decode_stamp(record_headers(record))
+    except UnicodeDecodeError, SystemError:  # a header's name that is not UTF-8
+        return NO_STAMP
+
+
 def compact_subscriptions(batches: Iterable[list[Message]]) -> list[Message]:
-    """The last record of each subscription, but every record of an exclusive filter: their order decides its holder."""
-    claims: list[Message] = []
+    """The last record of each subscription, and the newer one before it if it is late.
 
-    def collecting_claims() -> Iterator[list[Message]]:
-        for records in batches:
-            claims.extend(record for record in records if _CLAIM in (record.key() or b""))
-            yield records
-
-    others = [record for record in last_per_key(collecting_claims()) if _CLAIM not in (record.key() or b"")]
-    return sorted(others + claims, key=offset_of)
+    An exclusive filter keeps all its records, because their order decides its holder.
+    """
+    kept: list[Message] = []
+    latest: dict[bytes, tuple[Message, ...]] = {}
+    for record in chain.from_iterable(batches):
+        key = record.key() or b""
+        if _CLAIM in key:
+            kept.append(record)
+        else:
+            latest[key] = (*latest.get(key, ())[-_MOST_LATE:], record)
+    for records in latest.values():
+        newest = records[0]
+        for record in records[1:]:
+            if not (newest.value() and stamp_of(record).precedes(stamp_of(newest))):
+                newest = record
+        kept += (newest,) if newest is records[-1] else (newest, records[-1])
+    return sorted(kept, key=offset_of)
 
 
 class SubscriptionState:
@@ -95,11 +114,11 @@ class SubscriptionState:
         self._counters = counters
 
     def apply(
-        self, partition: int, offset: int, key: bytes, value: bytes | None, granted_at_ms: int | None = None
+        self, partition: int, offset: int, key: bytes, value: bytes | None, stamp: Stamp = NO_STAMP
     ) -> str | None:
         """Apply the next record; returns the node that loses the subscription by it, if any."""
         self.pending.advance(partition, offset + 1)
-        if granted_at_ms is not None and granted_at_ms < self.locations.granted_at(key) - _CLOCKS_MS:
+        if stamp.precedes(self.locations.stamp(key)):
             self._add_routes_anyway(partition, offset, key, value)
             return self._outlast(partition, offset, key)
         if (restored := self.overwritten.pop(key, None)) is not None:
@@ -124,7 +143,7 @@ class SubscriptionState:
         if subscribed_filter.startswith("$"):  # a share group or a claim
             self.groups.put(record)
             self.claims.read(record.client_id, subscribed_filter, record.qos)
-        return self._locate(key, record, checksum_of(value), granted_at_ms or 0)
+        return self._locate(key, record, checksum_of(value), stamp)
 
     def _add_routes_anyway(self, partition: int, offset: int, key: bytes, value: bytes | None) -> None:
         """If a record only seems late, because of a wrong clock, its client must still miss nothing."""
@@ -134,7 +153,7 @@ class SubscriptionState:
                 self.pending.add(partition, offset, record.filter, target, kind)
 
     def _outlast(self, partition: int, offset: int, key: bytes) -> str | None:
-        """Keep a subscription despite a late record of the client's earlier connection, or of a former owner.
+        """Keep a subscription despite a late record: of an earlier connection, or from a former owner or intake.
 
         The router and compaction do take that record. So messages carry the routes until the subscription's node has
         written it again, however long its link needs for that.
@@ -142,7 +161,7 @@ class SubscriptionState:
         location = self.locations.get(key)
         if location is None or key in self.overwritten:
             return None
-        self.locations.replace(key, location, _NO_CHECKSUM, self.locations.granted_at(key))
+        self.locations.replace(key, location, _NO_CHECKSUM, self.locations.stamp(key))
         client_id, filter = subscription_record.decode_key(key)
         persistent_kind = APPLICATION_KIND if location.is_application else DEVICE_KIND
         kind = NODE_KIND if location.is_clean else persistent_kind
@@ -153,14 +172,12 @@ class SubscriptionState:
                 self.pending.hold(partition, offset, record.filter, target)
         return location.node
 
-    def _locate(
-        self, key: bytes, record: SubscriptionRecord, checksum: int, granted_at_ms: int
-    ) -> str | None:
+    def _locate(self, key: bytes, record: SubscriptionRecord, checksum: int, stamp: Stamp) -> str | None:
         is_clean = record.kind in (NODE_KIND, CLAIM_KIND)  # neither outlives its node
         bypasses_log = not (is_clean or record.qos or record.share_group)
         is_application = record.kind == APPLICATION_KIND
         location = Location(record.node, is_clean, bypasses_log, is_application) if record.online else None
-        return self._move(key, location, checksum, granted_at_ms)
+        return self._move(key, location, checksum, stamp)
 
     def _delete(self, key: bytes) -> str | None:
         try:
@@ -173,9 +190,9 @@ class SubscriptionState:
         return self._move(key, None)
 
     def _move(
-        self, key: bytes, location: Location | None, checksum: int = 0, granted_at_ms: int = 0
+        self, key: bytes, location: Location | None, checksum: int = 0, stamp: Stamp = NO_STAMP
     ) -> str | None:
-        previous = self.locations.replace(key, location, checksum, granted_at_ms)
+        previous = self.locations.replace(key, location, checksum, stamp)
         if location and location.bypasses_log:
             self.pending.bypassing += 1
         if previous and previous.bypasses_log:

@@ -7,11 +7,11 @@ partition is `kafka_topics.subscription_partition(filter)`.
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 from sluicemq.contracts import json_text
 from sluicemq.formats.errors import RecordError
-from sluicemq.formats.headers import Headers, first
+from sluicemq.formats.headers import Headers
 
 SEPARATOR = "\0"
 NODE_KIND = "node"
@@ -24,7 +24,10 @@ CLAIM_KIND = "claim"
 """A client that asks to join a share group. It has a `target` only if it is of the kind `app`, and no route."""
 CLAIMED, HELD = 0, 1
 """The `qos` of an exclusive filter's record: while it is claimed, and once the claim has won."""
+SEQUENCE = "uplink-sequence"
+"""The header that the intake adds to a remote edge's record."""
 _GRANTED_AT = "granted-at"
+_CLOCKS_MS = 1_000  # between two owners; a lost node's grant is seconds older than the next
 _PLAIN_DEVICE = re.compile(
     rb'{"filter":"[^$"\\][^"\\]*","kind":"device","node":"([\w-]+)","qos":[12]'
     rb'(?:,"(?:no_local|retain_as_published|retain_handling|subscription_id)":\w+)*}'
@@ -107,6 +110,22 @@ def encode_value(record: SubscriptionRecord) -> bytes:
     return json_text.encode(value)
 
 
+class Stamp(NamedTuple):
+    """Orders the records of one key by their headers; 0 where one is missing."""
+
+    granted_at_ms: int = 0
+    sequence: int = 0
+
+    def precedes(self, other: Stamp) -> bool:
+        """Whether its record is of an earlier connection, or an earlier one of the same that an intake repeats."""
+        if self.granted_at_ms == other.granted_at_ms:
+            return self.granted_at_ms > 0 and 0 < self.sequence < other.sequence
+        return 0 < self.granted_at_ms < other.granted_at_ms - _CLOCKS_MS
+
+
+NO_STAMP = Stamp()
+
+
 def encode_headers(granted_at_ms: int) -> Headers:
     """When the session's owner gave the record's writer the right to it, by the owner's clock.
 
@@ -115,10 +134,14 @@ def encode_headers(granted_at_ms: int) -> Headers:
     return [(_GRANTED_AT, b"%d" % granted_at_ms)]
 
 
-def decode_granted_at(headers: Sequence[tuple[str, bytes | None]]) -> int | None:
-    """The time of `encode_headers`; None without a valid one."""
-    value = first(headers, _GRANTED_AT) or b""
-    return int(value) if value.isdigit() and len(value) < 19 else None
+def decode_stamp(headers: Sequence[tuple[str, bytes | None]]) -> Stamp:
+    """An invalid header counts as missing."""
+    values = dict(headers)
+    return Stamp(_number(values.get(_GRANTED_AT)), _number(values.get(SEQUENCE)))
+
+
+def _number(value: bytes | None) -> int:
+    return int(value) if value and value.isdigit() and len(value) < 19 else 0
 
 
 def node_of_plain_device(value: bytes) -> bytes | None:

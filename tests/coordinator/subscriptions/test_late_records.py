@@ -7,10 +7,10 @@ from sluicemq.contracts.link.subscriptions import checksum_of
 from sluicemq.contracts.route_table import routes_of
 from sluicemq.contracts.session_event import Subscription
 from sluicemq.contracts.session_subscriptions import record_of
-from sluicemq.contracts.subscription_record import encode_key, encode_value
+from sluicemq.contracts.subscription_record import Stamp, encode_key, encode_value
 from sluicemq.telemetry.counters import Counters
 
-OLDER, NEWER = 10_000, 16_000
+OLDER, REPEATED, NEWER = Stamp(10_000, 9), Stamp(16_000, 6), Stamp(16_000, 7)
 
 
 def value_of(filter, node, kind, qos=1):
@@ -26,7 +26,8 @@ def routes(state):
 @pytest.mark.parametrize("kind", ["node", "device", "app"])
 @pytest.mark.parametrize("qos", [0, 1])
 @pytest.mark.parametrize("is_tombstone", [False, True])
-def test_the_newer_subscription_lasts_until_it_is_written_again(filter, kind, qos, is_tombstone):
+@pytest.mark.parametrize("stamp", [OLDER, REPEATED])
+def test_the_newer_subscription_lasts_until_it_is_written_again(filter, kind, qos, is_tombstone, stamp):
     state, key, value = (
         SubscriptionState(Counters()),
         encode_key("c", filter),
@@ -35,7 +36,7 @@ def test_the_newer_subscription_lasts_until_it_is_written_again(filter, kind, qo
     state.apply(0, 0, key, value, NEWER)
     before = state.groups.members(filter), state.claims.holder(filter)
     late = None if is_tombstone else value_of(filter, "old", "node")
-    assert [state.apply(0, offset, key, late, OLDER) for offset in (1, 2)] == ["new", None]
+    assert [state.apply(0, offset, key, late, stamp) for offset in (1, 2)] == ["new", None]
     state.pending.prune(0, 3)
     assert routes(state) == set(routes_of(record_of("c", "new", Subscription(filter, qos), kind)))
     assert (state.groups.members(filter), state.claims.holder(filter)) == before
@@ -46,11 +47,13 @@ def test_the_newer_subscription_lasts_until_it_is_written_again(filter, kind, qo
     assert (routes(state), state.overwritten) == (set(), {})
 
 
-@pytest.mark.parametrize("granted_at_ms", [None, NEWER - 500, NEWER, NEWER + 1])
-def test_any_other_record_applies(granted_at_ms):
+@pytest.mark.parametrize(
+    "stamp", [Stamp(), Stamp(0, 1), Stamp(15_500), Stamp(16_000), NEWER, Stamp(16_001, 1)]
+)
+def test_any_other_record_applies(stamp):
     state, key = SubscriptionState(Counters()), encode_key("c", "t")
     state.apply(0, 0, key, value_of("t", "new", "device"), NEWER)
-    state.apply(0, 1, key, None, granted_at_ms)
+    state.apply(0, 1, key, None, stamp)
     assert (state.locations.get(key), routes(state)) == (None, {("node0", "new")})
 
 
