@@ -32,6 +32,7 @@ ADMINISTRATORS_KAFKA = "kafka-of-the-administrator.invalid:9092"
 _FORGETTING = 0.25
 _MOST_FORGOTTEN = 2
 """In one connection. More would fill a small window, and MQTT then requires the broker to wait."""
+_HANGING_SECONDS = 2.0
 _DISCONNECTING = 0.2
 """The share of an administrator's commands."""
 _RETRY_SECONDS = 0.2
@@ -62,6 +63,19 @@ class Forgetful(Subscriber):
 
 def _acknowledged_by(frame):
     return int.from_bytes(frame[2:4]) if frame[0] >> 4 == PacketType.PUBACK else None
+
+
+@dataclass(frozen=True)
+class HangingPlan(SubscriberPlan):
+    """Its handler hangs before it leaves, so it has QoS 2 messages for which it never sends PUBREC."""
+
+
+class Hanging(Subscriber):
+    async def _leave(self, client):
+        if self._context.is_roaming:
+            omit_packets(client, lambda frame: frame[0] >> 4 == PacketType.PUBREC)
+            await asyncio.wait([client.ended], timeout=_HANGING_SECONDS)
+        await super()._leave(client)
 
 
 @dataclass(frozen=True)
@@ -240,6 +254,7 @@ class Administered(Subscriber):
 _CLIENTS = {
     AdministeredPlan: Administered,
     ForgetfulPlan: Forgetful,
+    HangingPlan: Hanging,
     CarelessPlan: Careless,
     ConversingPlan: Conversing,
     RestartingPlan: Restarting,

@@ -4,7 +4,7 @@ import asyncio
 import signal
 from collections.abc import Callable
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from types import SimpleNamespace
 
@@ -26,6 +26,7 @@ from sluicemq.kafka_io.settings_log import SettingsLog
 from sluicemq.kafka_io.writing import Writer
 from tests.chaos.context import until
 from tests.chaos.history import EDGE, GATEWAY, KAFKA, NEVER, ROUTER, SINK, STORE, Failure
+from tests.chaos.traffic import Publisher, Subscriber
 from tests.simulation import retention, store, upgrading
 from tests.simulation.cluster import KAFKA as KAFKA_ADDRESS
 from tests.simulation.growing import try_to_grow
@@ -39,6 +40,8 @@ _TAKEOVER = (1.0, 4.0)
 """Seconds after which a standby router starts."""
 _UNTIL_LOST = ((11.0, 16.0),)
 """Seconds in which a gateway is declared lost, and its clients continue elsewhere."""
+_LONG_STAY = (45.0, 60.0)
+_MOVING_SECONDS = 15.0
 _LATE_READER = 0.3
 _UNEVEN = (0.0, 0.0, 0.01, 0.04)
 """Seconds each way. They are more than a write takes, and less than any fault."""
@@ -101,6 +104,23 @@ class Stage:
         return self.random.choice(
             cluster.edges if role == EDGE else [*cluster.gateways, *cluster.coordinators]
         )
+
+    async def gather_at(self, node, is_wanted):
+        """Move some of the roaming clients to a node, where they then stay for long."""
+
+        async def move(client):
+            plan = client.plan
+            client.plan = replace(plan, home=node, online=_LONG_STAY)
+            client.move()
+            try:
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(_MOVING_SECONDS):
+                        await until(lambda: client.is_ready and client.node == node)
+            finally:
+                client.plan = plan
+
+        wanted = filter(is_wanted, self._clients)
+        await asyncio.gather(*(move(client) for client in wanted if not client.plan.home))
 
     def fullest(self, nodes):
         """The one with the most clients."""
@@ -263,13 +283,22 @@ async def cut_off(stage, role):
         await stage.hold(name)
 
 
+def _is_clean_subscriber(client):
+    return type(client) is Subscriber and not client.plan.is_persistent
+
+
 async def late_writer(stage):
     """A lost gateway writes what it still had, while an edge that has its clients now cannot answer that."""
-    name = stage.fullest(stage.cluster.gateways)
+    name, nodes = stage.fullest(stage.cluster.gateways), stage.context.history.nodes
+    edge = min(stage.cluster.edges, key=lambda edge: len(nodes[edge].spools))
+    await stage.gather_at(name, _is_clean_subscriber)
     async with stage.failing(GATEWAY, name, "is cut off until it is lost"), AsyncExitStack() as later:
         async with _cut_off(stage, name):
-            await stage.hold(name, _UNTIL_LOST)
-            edge = stage.fullest(stage.cluster.edges)
+            if 2 not in nodes[edge].spools:  # or its clients must use no other node
+                await stage.gather_at(edge, _is_clean_subscriber)
+            healthy = next(gateway for gateway in stage.cluster.gateways if gateway != name)
+            await stage.gather_at(healthy, lambda client: type(client) is Publisher)
+            await stage.hold(name, _UNTIL_LOST)  # also until messages no longer carry the new routes
             await later.enter_async_context(stage.failing(EDGE, edge, "is cut off as that gateway returns"))
             await later.enter_async_context(_cut_off(stage, edge))
         await asyncio.sleep(stage.cluster.layout.settings["lease"] * 0.6)

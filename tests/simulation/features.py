@@ -24,6 +24,7 @@ from tests.simulation.clients import (
     CarelessPlan,
     ConversingPlan,
     ForgetfulPlan,
+    HangingPlan,
     RestartingPlan,
     SweepingPlan,
 )
@@ -158,8 +159,10 @@ def device_shares(random):
 def mixed_shares(random):
     group = f"$share/mixed/{ROOT}/mixed/#"
     clean = (
-        _subscriber(random, f"member-clean-{qos}", group, qos, is_persistent=False, **_rejoining(group, qos))
-        for qos in (1, 2)
+        _subscriber(
+            random, f"member-clean-{qos}", group, qos, plan, is_persistent=False, **_rejoining(group, qos)
+        )
+        for qos, plan in ((1, SubscriberPlan), (2, HangingPlan))
     )
     # These do not unsubscribe, so a lost node is likely to have one, with messages in flight.
     steady = (

@@ -101,6 +101,20 @@ FAULTS = {
         needs=[{"full_headers"}],
         seed=27,
     ),
+    "late-records": PlantedFault(
+        invariant="I2",
+        description="`SubscriptionState` takes a lost gateway's tombstone, so a client that has moved misses messages.",
+        edits=[
+            Edit(
+                "coordinator.subscriptions.state:SubscriptionState.apply",
+                "if stamp.precedes(",
+                "if False and stamp.precedes(",
+            )
+        ],
+        violates={Guarantee.NO_LOSS, Guarantee.SUBSCRIPTIONS},
+        needs=[{"late_writer"}, {"clean_sessions"}, {"frequent_rollovers"}],
+        seed=2060,
+    ),
     "no-deduplication": PlantedFault(
         invariant="I4",
         description="`DeduplicationOffsets` passes what two generations of the router have both written.",

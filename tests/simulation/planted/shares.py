@@ -18,4 +18,18 @@ FAULTS = {
         needs=[{"mixed_shares"}, {"spreading_shares"}, {"kill_gateway"}, {"several_gateways"}],
         seed=22701,
     ),
+    "forgotten-announcement": PlantedFault(
+        invariant="I19",
+        description="A node sends a group's message at QoS 2 without telling the owner, which gives it to another.",
+        edits=[
+            Edit(
+                "edge.gateway.delivery.announcements:Announcements.announce",
+                "SharesAnnounced(connection.id, ranges)",
+                "SharesAnnounced(connection.id, ())",
+            )
+        ],
+        violates={Guarantee.NO_DUPLICATES},
+        needs=[{"mixed_shares"}, {"spreading_shares"}],
+        seed=145,
+    ),
 }
