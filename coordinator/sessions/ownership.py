@@ -84,6 +84,7 @@ from sluicemq.contracts.session_event import (
     DisconnectWanted,
     ExchangesChanged,
     Granted,
+    GroupsWritten,
     LoginChecked,
     LoginCheckRequested,
     QueuedLate,
@@ -387,6 +388,15 @@ class Ownership:
                     # `repair` may have undone the node's tombstone.
                     if self._sessions[client_id].state == OFFLINE:
                         yield Unsubscribe(client_id, filter)
+
+    def _groups_written(self, client_id: str, event: GroupsWritten, _now_ms: int) -> Iterator[Effect]:
+        """A lost node can have put its client back into groups that the session has left, or has ended in."""
+        if self._is_of_session(client_id, event.connection) and self._sessions[client_id].state == CONNECTED:
+            return
+        held = self._subscriptions.of(client_id)
+        if left := [group for group in event.groups if group not in held]:
+            yield from (Unsubscribe(client_id, group) for group in left)
+            yield from self.returns.queued_late(client_id, QueuedLate(()))
 
     def _exchanges_changed(self, client_id: str, event: ExchangesChanged, _now_ms: int) -> Iterator[Effect]:
         if not self._is_of_session(client_id, event.connection):
@@ -794,6 +804,7 @@ _APPLIERS: dict[type, Callable[[Ownership, str, Any, int], Iterator[Effect]]] = 
     ConnectionEnded: Ownership._ended,
     Subscribed: Ownership._subscribed,
     Unsubscribed: Ownership._unsubscribed,
+    GroupsWritten: Ownership._groups_written,
     ExchangesChanged: Ownership._exchanges_changed,
     ApplicationProgress: Ownership._progressed,
     SharesDeclined: Ownership._declined,

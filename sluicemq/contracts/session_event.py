@@ -200,6 +200,14 @@ class Unsubscribed:
 
 
 @dataclass(frozen=True, slots=True)
+class GroupsWritten:
+    """A closed connection's last records in these share groups are durable. Its session may have ended before."""
+
+    connection: str
+    groups: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class ExchangesChanged:
     """QoS 2 exchanges of a persistent session, by packet id."""
 
@@ -360,6 +368,7 @@ SessionEvent = (
     | ConnectionEnded
     | Subscribed
     | Unsubscribed
+    | GroupsWritten
     | ExchangesChanged
     | ApplicationProgress
     | SharesDeclined
@@ -375,6 +384,7 @@ _NAMES: dict[type, str] = {
     ConnectionEnded: "ended",
     Subscribed: "subscribed",
     Unsubscribed: "unsubscribed",
+    GroupsWritten: "groups_written",
     ExchangesChanged: "q2_changed",
     ApplicationProgress: "progress",
     SharesDeclined: "declined",

@@ -193,6 +193,7 @@ class NodeSubscriptions:
 
         Calls back when all its records are durable, so that none can follow those of the client's next connection.
         """
+        groups: list[str] = []
 
         def release(filters: Iterable[str], writes: PendingWrites) -> None:
             for filter in filters:
@@ -201,17 +202,22 @@ class NodeSubscriptions:
                 self._registry.remove(connection, filter)
                 if not is_persistent:
                     self._writer.delete(connection, filter, writes.expect())
-                elif is_group(filter) and not is_application_share(connection, filter):
-                    self._writer.put(connection, held.stored(filter), writes.expect(), online=False)
+                elif is_group(filter):
+                    groups.append(filter)
+                    if not is_application_share(connection, filter):
+                        self._writer.put(connection, held.stored(filter), writes.expect(), online=False)
+
+        def written() -> None:
+            self._writer.report_groups(connection, groups)
+            self._registry.shares.when_left(connection.client_id, done)
 
         self._registry.retained.left(connection)
         self._queues.abandon_acknowledgements(connection)
         self._queues.then(connection, partial(self.quota.forget, connection))
         self._queues.then(connection, partial(self._transitions.leave, connection))
         self._queues.then(connection, partial(self._room.leave, connection))
-        left = partial(self._registry.shares.when_left, connection.client_id, done)
         self._for_held_filters(
-            connection, release, partial(self._writer.when_written, connection.client_id, left)
+            connection, release, partial(self._writer.when_written, connection.client_id, written)
         )
 
     def stop(self) -> None:

@@ -7,11 +7,19 @@ from functools import partial
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.pending_records import PendingRecords
 from edge.gateway.connections.session_events import SessionEvents
+from edge.gateway.subscriptions.work_queue import slices
 from edge.mqtt.states import State
 from sluicemq.contracts import subscription_record
 from sluicemq.contracts.link.port import FENCED, Done, Link, Log, Result
 from sluicemq.contracts.link.subscriptions import checksum_of
-from sluicemq.contracts.session_event import APPLICATION, SessionEvent, Subscribed, Subscription, Unsubscribed
+from sluicemq.contracts.session_event import (
+    APPLICATION,
+    GroupsWritten,
+    SessionEvent,
+    Subscribed,
+    Subscription,
+    Unsubscribed,
+)
 from sluicemq.contracts.session_subscriptions import portions_of, record_of
 from sluicemq.contracts.shared_record import is_group
 from sluicemq.contracts.subscription_record import APPLICATION_KIND, CLAIM_KIND, DEVICE_KIND, NODE_KIND
@@ -122,6 +130,11 @@ class SubscriptionWriter:
         is_tracked = any(is_exclusive(filter) or is_group(filter) for filter in removed)
         if removed and (kind_of(connection) != NODE_KIND or is_tracked):
             self._report(connection, Unsubscribed(self._node, connection.id, tuple(removed)), expect())
+
+    def report_groups(self, connection: Connection, groups: Sequence[str]) -> None:
+        """Let the owner undo a persistent member's late records. Those of a remote edge are fenced instead."""
+        for span in () if self._link.is_remote else slices(groups):
+            self._report(connection, GroupsWritten(connection.id, tuple(groups[span])), lambda _: None)
 
     def when_written(self, client_id: str, written: Callable[[], None]) -> None:
         """Call back once none of a client's subscription records is in flight."""

@@ -78,6 +78,25 @@ async def test_a_moved_client_keeps_its_subscription(connect, unique, prefix, ex
     assert await moved.payloads_until("last") == [str(number) for number in range(int(ROLLOVERS))]
 
 
+@pytest.mark.parametrize("end", ["expiry", "clean start"])
+async def test_a_lost_node_leaves_no_ended_session_in_its_group(connect, unique, end):
+    topic, client_id = unique("t"), unique("c")
+    group = f"$share/g/{topic}"
+    publisher, old = await connect("gw1"), await connect("gw2", client_id, 5 if end == "expiry" else 600)
+    await old.subscribe(group, qos=1)
+    with cut_off("gw2"):
+        await asyncio.sleep(ROLLOVERS)
+        if end == "clean start":
+            await connect("gw1", client_id)
+    await asyncio.sleep(ROLLOVERS)
+    await publisher.publish(topic, "for nobody")
+    await asyncio.sleep(5)
+    worker = await connect("gw1", unique("worker"), 600)
+    await worker.subscribe(group, qos=1)
+    await publisher.publish(topic, "last")
+    assert await worker.payloads_until("last") == []
+
+
 @pytest.mark.parametrize(("node", "seconds"), [("gw2", 15), ("edge1", 1), ("edge1", 70)])
 async def test_qos_0_of_a_lost_connection_does_not_follow_newer_messages(connect, unique, node, seconds):
     topic, client_id = unique("t"), unique("c")
