@@ -120,8 +120,10 @@ class Publisher:
             except (BufferError, RoutesTooLargeError) as error:
                 ready.appendleft(message)
                 self._is_waiting = True
-                when_room = self._appender.when_room if isinstance(error, BufferError) else self._make_room
-                when_room(self._append_ready)
+                if isinstance(error, BufferError):
+                    self._appender.when_room(self._append_ready)
+                else:
+                    self._make_room([(message.topic, message.qos, False)], self._append_ready)
                 return
             except StillLoadingError as error:
                 self._quota_waits.begin(message, error.allowance)

@@ -2,9 +2,9 @@
 
 import asyncio
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
-from coordinator.subscriptions.pending_routes import PendingRoutes
+from coordinator.subscriptions.pending_routes import PendingRoutes, RoutedMessage
 from sluicemq.contracts.probe_record import encode_fence_headers
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.kafka_io import KafkaError, Message
@@ -31,19 +31,20 @@ class RoutePruner:
         self._is_busy = False
         self._awaiting_room: list[Callable[[], None]] = []
 
-    def make_room(self, retry: Callable[[], None]) -> None:
-        """Prune routes without the router's proof, for a message that they do not fit. Calls back after one append.
+    def make_room(self, messages: Iterable[RoutedMessage], retry: Callable[[], None]) -> None:
+        """Prune routes without the router's proof, for messages that they do not fit. Calls back after one append.
 
         A query whose table lacks them stops at the fence, which delays every client until the next has started. So
-        only the older half goes: a successor that is starting probably has it, and so does the table after another
-        coordinator's fence. If that is not enough, the caller asks again.
+        only the older half of the crowd goes: a successor that is starting probably has it, and so does the table
+        after another coordinator's fence. If that is not enough, the caller asks again.
         """
-        if not self._is_busy:
-            log.warning("A message matches too many new subscriptions; the router has to load them first")
         self._awaiting_room.append(retry)
-        if any(versions := self._routes.older_half()):
+        if self._is_busy:
+            return
+        log.warning("A message matches too many new subscriptions; the router has to load them first")
+        if any(versions := self._routes.older_half(messages)):
             self.request(versions)
-        elif not self._is_busy:
+        else:
             self._routes.drop_held()
             asyncio.get_running_loop().call_soon(self._resume)
 

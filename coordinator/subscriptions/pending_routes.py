@@ -16,7 +16,7 @@ there may need it; at worst, the node drops a record.
 
 import math
 from collections import Counter, deque
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Container, Iterable, Iterator, Sequence
 
 from sluicemq.contracts.kafka_topics import application_suffix
 from sluicemq.contracts.publish_record import RouteHit, join_route_rows, route_rows, routes_version_header
@@ -32,9 +32,12 @@ _CACHED_TOPICS = 10_000  # headers that are reused until a route is added or rem
 SMALL_HEADER_BYTES = 4_096  # only these are cached, topic included, or the cache could take gigabytes
 _ROW_BYTES = len(route_rows("", "", [""]))
 _LISTED_BYTES = 16  # a short client id, and NUL as JSON spells it
+_CROWDED_SHARE = 0.75  # of the fullest filter's bytes; halving similar filters together saves fences
 
 Target = tuple[str, str]
 """(kind, node id or client id), as in sluicemq.contracts.route_table."""
+RoutedMessage = tuple[str, int, bool]
+"""(topic, QoS, whether it is retained)."""
 _Matches = Iterator[tuple[str, str, Collection[str]]]
 """(filter, kind, targets)."""
 _SYSTEM_ROOTS = (SYSTEM_PREFIX, TENANT_TOPIC_PREFIX)
@@ -155,10 +158,23 @@ class PendingRoutes:
         rows = self._by_age.get(partition)
         return min(version, rows[-1][0] + 1) if rows and rows[0][0] < version else 0
 
-    def older_half(self) -> list[int]:
-        """For each partition, the version that prunes half of its routes, rounded up."""
-        by_age = (self._by_age.get(partition) for partition in range(max(self._by_age, default=-1) + 1))
-        return [rows[(len(rows) - 1) // 2][0] + 1 if rows else 0 for rows in by_age]
+    def older_half(self, messages: Iterable[RoutedMessage]) -> list[int]:
+        """For each partition, the version that prunes half of the routes that crowd these messages, rounded up.
+
+        Only the filters with the most bytes count. Another one may have a route that is newer than the router's table,
+        and a fence for that would stop the router without making room.
+        """
+        matching = {(filter, kind) for message in messages for filter, kind, _ in self._matching(*message)}
+        rows = list(self._prunable_rows(matching))
+        sizes: Counter[str] = Counter()
+        for _, _, filter, node in rows:
+            sizes[filter] += _ROW_BYTES + len(filter) + len(node)
+        crowded_bytes = _CROWDED_SHARE * max(sizes.values(), default=0)
+        offsets: list[list[int]] = [[] for _ in range(max(self._by_age, default=-1) + 1)]
+        for partition, offset, filter, _ in rows:
+            if sizes[filter] >= crowded_bytes:
+                offsets[partition].append(offset)
+        return [crowd[(len(crowd) - 1) // 2] + 1 if crowd else 0 for crowd in offsets]
 
     def prune(self, partition: int, version: int, most: float = math.inf) -> None:
         """Forget what the router's table holds: up to `most` of the partition's routes before this offset."""
@@ -166,9 +182,7 @@ class PendingRoutes:
         while rows and rows[0][0] < version and most > 0:
             most -= 1
             offset, filter, (kind, node) = rows.popleft()
-            # It may have ended, or a newer record of the same route may follow.
-            is_newest = self._targets.get(filter, {}).get(kind, {}).get(node) == offset
-            if is_newest and (filter, (kind, node)) not in self._held:
+            if self._is_prunable(offset, filter, kind, node):
                 self._drop(filter, kind, node)
         self.snapshot()
 
@@ -210,6 +224,18 @@ class PendingRoutes:
                 nodes = sorted(targets.keys() - kinds.get(NODE, ())) if kind == NODE0 else targets
                 if nodes and gets_record(kind, qos, is_retained=is_retained):
                     yield filter, kind, nodes
+
+    def _prunable_rows(self, matching: Container[tuple[str, str]]) -> Iterator[tuple[int, int, str, str]]:
+        """(partition, offset, filter, node) for the routes of these (filter, kind)s."""
+        for partition, rows in self._by_age.items():
+            for offset, filter, (kind, node) in rows:
+                if (filter, kind) in matching and self._is_prunable(offset, filter, kind, node):
+                    yield partition, offset, filter, node
+
+    def _is_prunable(self, offset: int, filter: str, kind: str, node: str) -> bool:
+        # It may have ended, or a newer record of the same route may follow.
+        is_newest = self._targets.get(filter, {}).get(kind, {}).get(node) == offset
+        return is_newest and (filter, (kind, node)) not in self._held
 
     def _encode(self, matches: _Matches, room: int) -> list[bytes] | None:
         parts = []

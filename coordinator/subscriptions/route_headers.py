@@ -5,7 +5,12 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future
 from functools import partial
 
-from coordinator.subscriptions.pending_routes import SMALL_HEADER_BYTES, PendingRoutes, RoutesTooLargeError
+from coordinator.subscriptions.pending_routes import (
+    SMALL_HEADER_BYTES,
+    PendingRoutes,
+    RoutedMessage,
+    RoutesTooLargeError,
+)
 from coordinator.subscriptions.view import SubscriptionView
 from sluicemq.contracts.record_sizes import room_for_routes
 from sluicemq.kafka_config.errors import KafkaNotReadyError
@@ -14,7 +19,7 @@ _STEP = 10.0  # seconds for the event loop to answer
 _BATCH_BYTES = 32 << 20  # of headers in one transaction; routing more takes longer than loading a new table
 
 Header = tuple[str, bytes]
-MakeRoom = Callable[[Callable[[], None]], None]
+MakeRoom = Callable[[Iterable[RoutedMessage], Callable[[], None]], None]
 """`RoutePruner.make_room`."""
 
 _Answer = tuple[list[Header | None], Sequence[Header]]
@@ -72,7 +77,8 @@ class RouteHeaders:
         try:
             answer.set_result((list(self._headers(messages, are_retained)), self._pending.version(1)))
         except RoutesTooLargeError:
-            self._make_room(partial(self._answer, answer, messages, are_retained))
+            routed = {(topic, qos, are_retained) for topic, qos, _ in messages}
+            self._make_room(routed, partial(self._answer, answer, messages, are_retained))
         except Exception as error:  # raised in the waiting thread
             answer.set_exception(error)
 

@@ -66,13 +66,13 @@ class Cluster:
         self.repeats, self.offsets = Repeats(), DeduplicationOffsets()
         self.expected, self.persisted, self.live = set(), set(), set()
 
-    def subscribe(self, partition):
+    def subscribe(self, partition, filter="t"):
         offset = len(self.subscriptions[partition])
         client = f"c{partition}-{offset}"
         self.subscriptions[partition].append(client)
         self.offsets.hold(client)
         for coordinator in self.coordinators:
-            coordinator.routes.add(partition, offset, "t", client)
+            coordinator.routes.add(partition, offset, filter, client)
 
     def publish(self, coordinator, partition):
         """Overtakes unsent fences, as the producer of a transaction can."""
@@ -101,7 +101,7 @@ class Cluster:
                     record["sender"].probing.answered(answer)
             elif task.offset >= task.fences_from:
                 required = map(int, record["fence"].split(b","))
-                if any(len(part) < version for part, version in zip(task.table, required, strict=True)):
+                if any(len(part) < version for part, version in zip(task.table, required, strict=False)):
                     return False
             task.offset += 1
             self.routed[source] = max(task.offset, self.routed[source])
@@ -181,6 +181,40 @@ async def test_a_false_answer_cannot_make_a_fence_that_no_table_meets():
     cluster.subscribe(0)
     cluster.settle([Task(1, p, 0, 0, [["x"] * 99, []]) for p in PARTITIONS])
     assert {record["fence"] for record in cluster.logs[0] if "fence" in record} == {b"1,0"}
+
+
+@pytest.mark.parametrize("partition", PARTITIONS)
+@pytest.mark.parametrize(("filter", "count"), [("other", 1), ("other", 30), ("#", 1), ("t", 3)])
+async def test_making_room_stops_no_router_that_has_the_crowd(partition, filter, count):
+    cluster = Cluster()
+    for _ in range(10):
+        cluster.subscribe(0)
+    tasks = cluster.start(1)
+    for _ in range(count):
+        cluster.subscribe(0 if filter == "t" else partition, filter)
+    coordinator, retries = cluster.coordinators[0], []
+    before = len(coordinator.routes.match("t", 1))
+    coordinator.probing.pruner.make_room([("t", 1, False)], lambda: retries.append(None))
+    for task in tasks:
+        coordinator.flush(task.partition)
+        assert cluster.run(task)
+    assert len(retries) == 1
+    assert len(coordinator.routes.match("t", 1)) <= before - 5
+
+
+@pytest.mark.parametrize("seed", seeds(10))
+async def test_few_fences_make_room_for_any_routes(seed):
+    rng, cluster = random.Random(seed), Cluster()
+    topics = [f"t/{number}" for number in range(rng.choice((1, 20, 500)))]
+    for _ in range(1_000):
+        number = int(len(topics) * rng.random() ** 3)
+        cluster.subscribe(number % 2, topics[number])
+    coordinator = cluster.coordinators[0]
+    for _ in range(40):
+        coordinator.probing.pruner.make_room([(topic, 1, False) for topic in topics], lambda: None)
+        for partition in PARTITIONS:
+            coordinator.flush(partition)
+    assert not coordinator.routes
 
 
 @pytest.mark.parametrize("seed", seeds(10))

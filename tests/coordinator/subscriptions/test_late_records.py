@@ -62,7 +62,7 @@ def test_held_routes_give_way_if_they_alone_fill_a_record():
     state.apply(0, 0, key, value_of("t", "new", "device"), NEWER)
     state.apply(0, 1, key, None, OLDER)
     state.pending.prune(0, 2)
-    assert not any(state.pending.older_half())
+    assert not any(state.pending.older_half([("t", 1, False)]))
     state.pending.drop_held()
     assert not routes(state)
     state.apply(0, 2, key, value_of("t", "new", "device"), NEWER)

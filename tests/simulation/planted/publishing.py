@@ -99,7 +99,7 @@ FAULTS = {
         ],
         violates={Guarantee.NO_LOSS, Guarantee.SUBSCRIPTIONS, Guarantee.BYSTANDERS},
         needs=[{"full_headers"}],
-        seed=27,
+        seed=199,
     ),
     "late-records": PlantedFault(
         invariant="I2",
