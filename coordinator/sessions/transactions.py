@@ -215,8 +215,6 @@ def parts_of(answer: SessionAnswer) -> list[SessionAnswer]:
     if not isinstance(answer, Granted) or not answer.subscriptions:
         return [answer]
     portions = list(portions_of(answer.subscriptions))
-    partial = [
-        replace(answer, subscriptions=portion, inbound=(), sent=(), application=None, is_partial=True)
-        for portion in portions[:-1]
-    ]
+    bare = replace(answer, inbound=(), sent=(), application=None, history=None, is_partial=True)
+    partial = [replace(bare, subscriptions=portion) for portion in portions[:-1]]
     return [*partial, replace(answer, subscriptions=portions[-1])]

@@ -18,10 +18,10 @@ from pyroaring import BitMap64
 
 from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.gateway.matching.overlaps import together
+from sluicemq.contracts import json_text
 from sluicemq.contracts.publish_record import routes_version
 from sluicemq.contracts.routed_record import Route, includes
 from sluicemq.contracts.session_event import StoredChange, StoredHistory
-from sluicemq.contracts.session_subscriptions import estimated_bytes
 from sluicemq.contracts.shared_record import RecordHeaders
 from sluicemq.contracts.subscription_versions import (
     MessageOrigin,
@@ -29,6 +29,7 @@ from sluicemq.contracts.subscription_versions import (
     may_be_taken,
     possible_versions,
 )
+from sluicemq.contracts.typed_json import as_fields
 from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.topics import overlaps, shape_of
 
@@ -71,10 +72,9 @@ class Change:
 
 
 def stored_bytes(filter: str, before: Subscription | None) -> int:
-    """About what a filter's earlier version takes in the session's record."""
-    if before is None or before is _ABSENT:
-        return len(filter) + len('"",')
-    return estimated_bytes(before.stored(filter))
+    """What a filter's earlier version takes in the session's record."""
+    stored = filter if before is None or before is _ABSENT else as_fields(before.stored(filter))
+    return len(json_text.encode(stored)) + len(",")
 
 
 class SubscriptionHistory:

@@ -19,8 +19,8 @@ from sluicemq.telemetry.log_throttle import LogThrottle
 
 log = logging.getLogger(__name__)
 
-_MAX_BYTES = 384 << 10  # six times as many (JSON's longest escape) still fit into the session's record
-_SLOWED_SHARE = 0.25  # of those; every change writes the whole history, so it should stay small
+_MAX_BYTES = 1_280 << 10  # with the largest portion of subscriptions, it still fits into a grant's record
+_SLOWED_SHARE = 0.075  # of those; every change writes the whole history, so it should stay small
 _LONGEST_DELAY = 5.0  # seconds for the answer to a change that fills the history
 _CHECK_SECONDS = 1.0
 _LOG_SECONDS = 10.0

@@ -1,7 +1,7 @@
 """Large answers come in several records, and lose nothing."""
 
 from coordinator.sessions.transactions import parts_of
-from sluicemq.contracts.session_event import Granted, Rejected, Subscription, encode
+from sluicemq.contracts.session_event import Granted, Rejected, StoredHistory, Subscription, encode
 from sluicemq.contracts.session_subscriptions import portions_of
 
 
@@ -16,10 +16,11 @@ def test_a_small_answer_is_one_record() -> None:
 
 def test_a_large_answer_is_split_into_bounded_parts() -> None:
     subscriptions = tuple(Subscription(f"{number}/{'ü' * 30_000}", 1) for number in range(40))
-    answer = Granted("id", "c", True, 9, subscriptions, (1,))
+    answer = Granted("id", "c", True, 9, subscriptions, (1,), history=StoredHistory(1))
     *partial, last = parts_of(answer)
     assert len(partial) > 2
     assert all(isinstance(part, Granted) and part.is_partial and not part.inbound for part in partial)
+    assert [part.history for part in (*partial, last) if part.history] == [answer.history]
     assert isinstance(last, Granted)
     assert (last.is_partial, last.inbound) == (False, answer.inbound)
     parts = [part for part in (*partial, last) if isinstance(part, Granted)]

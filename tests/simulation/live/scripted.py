@@ -179,17 +179,40 @@ async def test_a_client_that_reads_its_queue_is_never_refused(connected, publish
         await client.change((f"{client_id}/#", 0), ("busy", 1))
         await client.change(*((filter, 1) for filter in filters))
         publishing = asyncio.create_task(publish(["busy"] * 20, 1))
-        reasons = []
         for start, end in ((0, 1), (1, 10), (10, 40)):
             client.raw.send(Unsubscribe(end, tuple(filters[start:end])))
-        while len(reasons) < len(filters):
-            [packet] = read_all([await client.raw.packet(seconds=120)], client.raw.version)
-            if isinstance(packet, Publish):
-                client.raw.send(PubAck(packet.packet_id))
-            else:
-                reasons += packet.reason_codes
+        reasons = await _reasons(client, len(filters))
         await publishing
     assert reasons == [ReasonCode.SUCCESS] * len(filters)
+
+
+async def _reasons(client, count):
+    """The reason codes of so many filters. Messages are acknowledged meanwhile."""
+    reasons = []
+    while len(reasons) < count:
+        [packet] = read_all([await client.raw.packet(seconds=120)], client.raw.version)
+        if isinstance(packet, Publish):
+            client.raw.send(PubAck(packet.packet_id))
+        else:
+            reasons += packet.reason_codes
+    return reasons
+
+
+@pytest.mark.parametrize("kind", ["device"])
+async def test_thousands_of_filters_change_in_seconds(connected, publish, client_id):
+    """The limits are the real ones."""
+    clock = asyncio.get_running_loop().time
+    filters = [f"{client_id}/{number}" for number in range(2_500)]
+    async with connected() as client:
+        client.raw.send(Subscribe(1, tuple(Subscription(filter, 1) for filter in ("busy", *filters))))
+        await _reasons(client, 1 + len(filters))
+        publishing = asyncio.create_task(publish(["busy"] * 20, 1))
+        began_at = clock()
+        for number, filter in enumerate(filters, 1):
+            client.raw.send(Subscribe(number, (Subscription(filter, 0),)))
+        assert not any(await _reasons(client, len(filters)))
+        assert clock() - began_at < 10
+        await publishing
 
 
 @pytest.mark.parametrize("kind", ["device"])
