@@ -31,6 +31,7 @@ from sluicemq.contracts.link import messages
 from sluicemq.contracts.link.leases import EdgeRecord, encode_edge
 from sluicemq.contracts.link.port import Log, Result
 from sluicemq.contracts.persisted_log import PartitionFold, Position, Repeats
+from sluicemq.contracts.session_event import SharesAnnounced
 from sluicemq.contracts.sharing import Sharing
 from sluicemq.kafka_io.recipient_lists import Acknowledgement, RecipientLists
 from sluicemq.telemetry.counters import Counters
@@ -205,8 +206,8 @@ class Edge:
         self.downlink, self._take = topic, take
 
     def send(self, _client_id, event, done):
-        """As `SessionEvents`, for declined messages."""
-        if self.decline_result.error is None:
+        """As `SessionEvents`, for declined and announced messages."""
+        if self.decline_result.error is None and not isinstance(event, SharesAnnounced):
             self.declined += (self.world.log[offset].value() for offset in event.offsets)
         asyncio.get_running_loop().call_soon(done, self.decline_result)
 
