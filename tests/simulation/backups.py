@@ -74,11 +74,9 @@ def _opened_logs(kafka, topics):
         yield logs
 
 
-saving.opened_logs = _opened_logs
-
-
 class Backups:
     def __init__(self, stage, contexts):
+        saving.opened_logs = _opened_logs  # Not on import: tests on a real Kafka share that process.
         self._stage, self._contexts = stage, contexts
         self._random = stage.context.options.random("backups")
         self._is_resting = False
