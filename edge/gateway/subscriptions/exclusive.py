@@ -6,7 +6,7 @@ this node is lost. A stored claim may therefore never have won, and a resumed se
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import replace
 from functools import partial
 
@@ -49,18 +49,22 @@ class Exclusive:
         self._writer = writer
         self._revoke = revoke
         self._is_enabled = is_enabled
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._tasks: set[asyncio.Task[bool]] = set()
+        self._renewals: dict[tuple[Connection, str], asyncio.Task[bool]] = {}
+        """The latest of the tasks that renew each claim."""
 
     async def claim(self, connection: Connection, filters: Iterable[str]) -> dict[str, int]:
         """Claim filters concurrently; returns the reason codes of those that are rejected."""
         invalid: dict[str, int] = {}
-        wanted = []
+        wanted: dict[str, Awaitable[bool]] = {}
         for filter in dict.fromkeys(filters):
             if not (self._is_enabled or _is_election(connection, filter)) or not _is_valid(filter):
                 invalid[filter] = ReasonCode.TOPIC_FILTER_INVALID
             elif not self._registry.local.holds(connection, filter):
-                wanted.append(filter)
-        outcomes = await asyncio.gather(*(self._claim(connection, filter) for filter in wanted))
+                wanted[filter] = self._claim(connection, filter)
+            elif (renewal := self._renewals.get((connection, filter))) is not None:
+                wanted[filter] = asyncio.shield(renewal)  # the session's claim may never have won
+        outcomes = await asyncio.gather(*wanted.values())
         taken = [filter for filter, won in zip(wanted, outcomes, strict=True) if not won]
         return invalid | dict.fromkeys(taken, ReasonCode.QUOTA_EXCEEDED)
 
@@ -68,12 +72,18 @@ class Exclusive:
         """Renew a held claim. If another client has the filter by now, revoke it and disconnect."""
         task = watched(asyncio.create_task(self._claim_again(connection, filter)))
         self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
+        self._renewals[connection, filter] = task
+        task.add_done_callback(partial(self._forget, (connection, filter)))
 
     def stop(self) -> None:
         """Abandon the renewals."""
         for task in self._tasks:
             task.cancel()
+
+    def _forget(self, claim: tuple[Connection, str], task: asyncio.Task[bool]) -> None:
+        self._tasks.discard(task)
+        if self._renewals.get(claim) is task:
+            del self._renewals[claim]
 
     async def _claim(self, connection: Connection, filter: str) -> bool:
         writer = self._writer
@@ -100,20 +110,21 @@ class Exclusive:
         await withdrawn.wait()
         return False
 
-    async def _claim_again(self, connection: Connection, filter: str) -> None:
+    async def _claim_again(self, connection: Connection, filter: str) -> bool:
         def is_wanted() -> bool:
             return _is_open(connection) and self._registry.local.holds(connection, filter)
 
         won = await self._wins(connection, filter, is_wanted)
         if not is_wanted():
-            return
+            return False
         if won:
             self._writer.put(connection, Subscription(filter, HELD))
-            return
+            return True
         client_id = connection.client_id
         log.warning("Client %r has lost %r", client_id[:80], filter[:80], extra={"client": client_id})
         self._revoke(connection, filter)
         connection.disconnect_soon(ReasonCode.QUOTA_EXCEEDED)  # MQTT has no other way to report it
+        return False
 
     async def _wins(self, connection: Connection, filter: str, is_wanted: Callable[[], bool]) -> bool:
         for _ in range(_ATTEMPTS):

@@ -84,6 +84,19 @@ async def test_a_resumed_session_claims_again(edge, client, is_lost):
     assert client.reason == (ReasonCode.QUOTA_EXCEEDED if is_lost else None)
 
 
+@pytest.mark.parametrize("is_lost", [False, True])
+async def test_a_subscribe_during_a_renewal_gets_its_outcome(edge, client, is_lost):
+    edge.coordinator.write("other" if is_lost else "c", FILTER, "gw2", HELD)
+    edge.coordinator.is_behind = True
+    edge.subscribing.resume(client, Granted("c", "handle", True, 60, (Subscription(FILTER, HELD),)), list)
+    await claim(edge, client)
+    assert client.answers == []
+    await edge.coordinator.catch_up()
+    await idle()
+    is_granted = any(code < ReasonCode.UNSPECIFIED_ERROR for answer in client.answers for code in answer)
+    assert is_granted != is_lost
+
+
 async def test_an_unsubscribe_during_a_renewal_frees_the_filter(edge, client):
     edge.coordinator.is_behind = True
     edge.subscribing.resume(client, Granted("c", "handle", True, 60, (Subscription(FILTER, HELD),)), list)
