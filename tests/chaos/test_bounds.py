@@ -195,6 +195,15 @@ class TestRepeats:
         excused = {} if is_application else {Excuse.DISPATCHED_AGAIN: 1, Excuse.WRITTEN_AGAIN: 1}
         assert traffic.result() == (violations, excused)
 
+    @pytest.mark.parametrize(("resend_arrives_at", "violations"), [(99.5, 0), (80, 1)])
+    def test_a_coordinators_failure_repeats_a_recent_resend(self, resend_arrives_at, violations):
+        traffic = Traffic()
+        traffic.messages[65].sent_through.append("gw2")
+        traffic.client(GROUP).receive(EVERYTHING)
+        traffic.client(GROUP).receive([65], at=resend_arrives_at).receive([65], at=105)
+        traffic.fail(GATEWAY, "gw2", 100)
+        assert traffic.result()[0] == violations
+
     @pytest.mark.parametrize(("copies", "at", "result"), [(1, 0, (0, 1)), (2, 0, (1, 1)), (1, 260, (1, 0))])
     def test_a_publishers_resend_adds_one_copy_in_time(self, copies, at, result):
         traffic = Traffic()

@@ -1,4 +1,4 @@
-"""The verdict passes a recorded run, and fails it once one delivery away from the faults is changed.
+"""The verdict judges a recorded run, and notices when one delivery away from the faults is changed.
 
 docs/development/chaos.md says how to record the run again. Nothing here uses the verdict's own idea of what is excused.
 """
@@ -33,6 +33,10 @@ GROUPS = {
     "APPLICATIONs": ("app-member", 2),
     "with clean members": ("member-mixed", 1),
 }
+RECORDED_LOSSES = [
+    "No loss: chaos/2/2/q1#16 (sent at 96.0 s through gw2) is missing for $share/mixed/chaos/2/2/#"
+]
+"""The recorded broker had no queues for clean members, and lost this job when gw1 was killed."""
 READERS = ("clean-state", "device-state", "app-state")
 
 
@@ -112,7 +116,8 @@ def broken(history, names, session=None, arrivals=None, presence=None):
         for candidate in history.sessions
     ]
     verdict = judge(replace(history, sessions=sessions, presence=presence))
-    return {guarantee for guarantee, row in verdict.rows.items() if row.violations}
+    added = (violation for violation in verdict.violations if violation not in RECORDED_LOSSES)
+    return {Guarantee(violation.partition(": ")[0]) for violation in added}
 
 
 def some(candidates):
@@ -121,9 +126,9 @@ def some(candidates):
     return Random(1).sample(candidates, min(TRIES, len(candidates)))
 
 
-def test_the_recording_holds_with_faults_and_excuses(recorded):
+def test_the_recording_has_faults_excuses_and_one_real_loss(recorded):
     verdict = judge(recorded)
-    assert verdict.violations == []
+    assert verdict.violations == RECORDED_LOSSES
     assert len(recorded.failures) > 1
     assert verdict.rows[Guarantee.NO_LOSS].excused
     assert verdict.rows[Guarantee.NO_DUPLICATES].excused

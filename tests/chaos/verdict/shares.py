@@ -5,7 +5,7 @@ Messages are required from the SUBACK of a persistent member that never unsubscr
 
 from collections.abc import Iterator, Sequence
 from functools import partial
-from itertools import pairwise
+from itertools import islice, pairwise, takewhile
 
 from tests.chaos.history import EDGE, GATEWAY, KAFKA, NEVER, STORE, Connection, Message, Session
 from tests.chaos.verdict.cases import Case, Guarantee
@@ -70,7 +70,7 @@ def _check_repeats(
     if len(copies) == 1:
         return
     of_receiver = partial(_taken_back, evidence, group)
-    of_cluster = partial(_dispatched_again, evidence, group, message, copies[0])
+    of_cluster = partial(_dispatched_again, evidence, group, message, copies)
     for copy, causes in explain_repeats(
         message, copies, group.name, group.deadlines, of_receiver, of_cluster
     ):
@@ -86,12 +86,17 @@ def _taken_back(evidence: Evidence, group: Group, earlier: Copy, copy: Copy) -> 
 
 
 def _dispatched_again(
-    evidence: Evidence, group: Group, message: Message, first: Copy, copy: Copy
+    evidence: Evidence, group: Group, message: Message, copies: Sequence[Copy], copy: Copy
 ) -> list[Cause]:
-    """A dispatcher saves its progress just after its write, which precedes the first arrival."""
+    """A dispatcher saves its progress just after its write, which precedes the first arrival.
+
+    A publisher's resend is dispatched as a new message, so each has a first arrival of its own.
+    """
     if message.qos == 2 or all(candidate.is_application for candidate in group.members):
         return []
     deadlines, causes = group.deadlines, []
+    earlier = takewhile(lambda other: other is not copy, copies)
+    *_, first = islice(earlier, len(message.sent_through))
     for failure in evidence.history.failed(message.sent_at, first.arrival.at + RECENT, (GATEWAY, KAFKA)):
         if failure.began_at <= copy.arrival.at <= deadlines.clock.after(failure.over_at, DUE):
             exposed = deadlines.exposed(failure.began_at - RECENT, failure.over_at)
