@@ -5,6 +5,11 @@ A violation that one of them explains does not stop a search, and is an expected
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from itertools import pairwise
+from statistics import median
+
+from tests.chaos.verdict import Guarantee
+from tests.simulation.report import message_in
 
 
 @dataclass(frozen=True)
@@ -16,7 +21,28 @@ class KnownFault:
     """Takes the scenario, the run and a violation."""
 
 
-KNOWN_FAULTS: dict[str, KnownFault] = {}
+def _waits_behind_lookups_of_late_values(scenario, run, violation):
+    """The node has not stalled: it acknowledges the topic's values one by one, each a lookup after the last."""
+    if violation.guarantee != Guarantee.ACKNOWLEDGEMENTS or ", and came at " not in violation.text:
+        return False
+    if scenario.tiny.get("coordinator.publishing.fenced_writer:_BATCH") != 1:
+        return False
+    topic, _, number = message_in(violation.text).partition("#")
+    latest = run.history.published[topic][: int(number) + 1][-10:]
+    pauses = [later.acknowledged_at - earlier.acknowledged_at for earlier, later in pairwise(latest)]
+    are_queued_values = all(value.retain and value.acknowledged_at > value.sent_at + 1 for value in latest)
+    return are_queued_values and len(latest) == 10 and 0.1 < median(pauses) < 0.5
+
+
+KNOWN_FAULTS: dict[str, KnownFault] = {
+    "queued-values-looked-up": KnownFault(
+        "A retained message that has waited for a second in its own node's queue counts as possibly late, so its "
+        "transaction first catches up with the retained log twice. That takes about 0.25 s, in which the next ones "
+        "become as old. With one message in a transaction, the node then writes under four a second.",
+        (140,),
+        _waits_behind_lookups_of_late_values,
+    ),
+}
 
 
 def known_fault_of(scenario, run, violation):
