@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -18,13 +19,7 @@ MAIN_FEATURES = (
     "tests/live/test_wills.py::test_will_publication_depends_on_how_the_connection_ends",
 )
 CONTRACT = "tests/simulation/kafka/test_contract.py"
-SCRIPTS = (
-    "tests/simulation/live/scripted.py",
-    "tests/simulation/live/scripted_late_writes.py",
-    "tests/simulation/live/scripted_delays.py",
-    "tests/simulation/live/scripted_shares.py",
-)
-SCRIPTS_WITH_OWN_STACK = "tests/simulation/live/scripted_values.py"
+SCRIPTS = sorted(script.name for script in Path(__file__).parent.glob("scripted*.py"))
 OUTSIDE_TENANTS = (
     "tests/live/failures",  # The seeds have tenants under faults.
     "tests/live/clusters/test_who_receives.py",  # It has its own logins.
@@ -75,9 +70,10 @@ def test_the_model_keeps_the_contract_and_the_main_features_work(pytestconfig):
 
 
 @pytest.mark.simulation
-def test_the_scripts_pass(pytestconfig):
-    assert passed_on_the_simulation(pytestconfig.rootpath, *SCRIPTS)
-    assert passed_on_the_simulation(pytestconfig.rootpath, SCRIPTS_WITH_OWN_STACK)
+@pytest.mark.parametrize("script", SCRIPTS)
+def test_the_scripts_pass(pytestconfig, script):
+    """Each file has its own process: a process has one simulated Kafka, in which two stacks' node ids collide."""
+    assert passed_on_the_simulation(pytestconfig.rootpath, f"tests/simulation/live/{script}")
 
 
 @pytest.mark.simulation
