@@ -76,7 +76,8 @@ class Publisher:
         self._ready.extend(messages)
         if self._is_waiting:
             return
-        if time.monotonic() - self._barrier.asked_at > self._round_trip.limit(_STALL_SECONDS):
+        # The round trip must not extend this limit, because the answers that end a stall raise its measurement.
+        if time.monotonic() - self._barrier.asked_at > _STALL_SECONDS:
             self._is_waiting = True
             watched(asyncio.create_task(self._append_after_stall()))
         else:
