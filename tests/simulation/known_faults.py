@@ -3,12 +3,14 @@
 A violation that one of them explains does not stop a search, and is an expected failure in the tests.
 """
 
+import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from itertools import pairwise
 from statistics import median
 
 from tests.chaos.verdict import Guarantee
+from tests.chaos.verdict.bystanders import BOUND
 from tests.simulation.report import message_in
 
 
@@ -34,13 +36,27 @@ def _waits_behind_lookups_of_late_values(scenario, run, violation):
     return are_queued_values and len(latest) == 10 and 0.1 < median(pauses) < 0.5
 
 
-KNOWN_FAULTS: dict[str, KnownFault] = {
+def _waits_for_a_fenced_router(_scenario, run, violation):
+    wait = re.search(r"for its message, from ([\d.]+) s", violation.text)
+    if violation.guarantee != Guarantee.BYSTANDERS or wait is None or "in vain" in violation.text:
+        return False
+    fences = (at for at, text in run.events if "matches too many new subscriptions" in text)
+    return any(abs(at - float(wait[1])) < BOUND for at in fences)
+
+
+KNOWN_FAULTS = {
     "queued-values-looked-up": KnownFault(
         "A retained message that has waited for a second in its own node's queue counts as possibly late, so its "
         "transaction first catches up with the retained log twice. That takes about 0.25 s, in which the next ones "
         "become as old. With one message in a transaction, the node then writes under four a second.",
         (140,),
         _waits_behind_lookups_of_late_values,
+    ),
+    "fence-restarts-router": KnownFault(
+        "A message whose routes do not fit into a header restarts the router's query, and every client waits for "
+        "that. Nothing slows the subscribers, so restarts can follow one another.",
+        (128,),
+        _waits_for_a_fenced_router,
     ),
 }
 
