@@ -20,14 +20,16 @@ NEXT_YEAR_MS = 1 << 60
 class Owner:
     """Each log has one record, in partition 0."""
 
-    def __init__(self, kafka, topics, gate):
+    def __init__(self, kafka, topics, gate, monkeypatch):
         self.topics, self.gate, self.removals = topics, gate, Removals(0)
         self.removals.is_gated = True
         self.producer = new_producer(kafka, {"allow.auto.create.topics": True})
         for name in (topics.router, topics.publishes, topics.subscriptions):
             self.write(name, b"", 0)
-        self.polls, read = threading.Semaphore(0), gate._position
-        gate._position = lambda: (self.polls.release(), read())[1]
+        self.polls, read = threading.Semaphore(0), removal_gate.read_position
+        monkeypatch.setattr(
+            removal_gate, "read_position", lambda *given: (self.polls.release(), read(*given))[1]
+        )
 
     def write(self, topic, value, partition):
         self.producer.produce(topic, value, KEY, partition)
@@ -56,7 +58,7 @@ def owner(mock_kafka, unique, monkeypatch):
     monkeypatch.setattr(removal_gate, "POLL_SECONDS", 0.01)
     topics = KafkaTopics(unique("gate"))
     with closing(RemovalGate(mock_kafka, topics)) as gate:
-        yield Owner(mock_kafka, topics, gate)
+        yield Owner(mock_kafka, topics, gate, monkeypatch)
 
 
 @pytest.mark.integration
