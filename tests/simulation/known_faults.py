@@ -55,7 +55,7 @@ KNOWN_FAULTS = {
     "fence-restarts-router": KnownFault(
         "A message whose routes do not fit into a header restarts the router's query, and every client waits for "
         "that. Nothing slows the subscribers, so restarts can follow one another.",
-        (128,),
+        (),  # It is rare. Seed 128 finds it at commit 0330539c.
         _waits_for_a_fenced_router,
     ),
 }
