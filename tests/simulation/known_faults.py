@@ -44,7 +44,17 @@ def _waits_for_a_fenced_router(_scenario, run, violation):
     return any(abs(at - float(wait[1])) < BOUND for at in fences)
 
 
+def _reads_hooked_values_in_a_loop(_scenario, _run, violation):
+    return "read a log in a shared loop" in violation.text and "in _in_hooks in" in violation.text
+
+
 KNOWN_FAULTS = {
+    "late-values-read-in-loop": KnownFault(
+        "To compare a late retained message with the values that are still in the hooks, a shared loop reads them "
+        "from the log itself, and its other clients wait for that (I27).",
+        (23,),
+        _reads_hooked_values_in_a_loop,
+    ),
     "queued-values-looked-up": KnownFault(
         "A retained message that has waited for a second in its own node's queue counts as possibly late, so its "
         "transaction first catches up with the retained log twice. That takes about 0.25 s, in which the next ones "
