@@ -30,6 +30,7 @@ from admin.cli.kafka_options import (
 from admin.cli.ordering_option import OrderingRule, ordering_rules
 from admin.errors import PartError, UsageError
 from admin.stack.kafka import HEAP_MIB
+from sluicemq.contracts.cluster_settings import NO_STORE, store_url
 from sluicemq.formats.archive import ArchiveFormat
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.telemetry.disk_reserve import RESERVE_MIB, RESERVE_VARIABLE
@@ -95,7 +96,8 @@ def up(
         str | None,
         typer.Option(
             envvar="SLUICEMQ_STORE",
-            help="Redis, SQLite or PostgreSQL URL of the session store, which queues messages for offline clients.",
+            help="Redis, SQLite or PostgreSQL URL of the session store, which queues messages for offline clients;"
+            " or `none`.",
             show_default="an embedded Valkey server",
         ),
     ] = None,
@@ -220,7 +222,7 @@ def up(
     ] = RESERVE_MIB,
     grow: Annotated[
         bool,
-        typer.Option("--grow", help="If the cluster has fewer partitions than --partitions, add them first."),
+        typer.Option("--grow", help="First give an existing cluster these --partitions and --ordering-rule."),
     ] = False,
 ) -> None:
     """Run Kafka, the router and the gateways on this machine until Ctrl-C.
@@ -232,8 +234,8 @@ def up(
 
     With `--kafka` or `--kafka-config` it uses an existing cluster, and creates the topics that are missing there.
     """
-    if grow and partitions is None:
-        raise UsageError("--grow needs the new count: add --partitions N.")
+    if grow and partitions is None and not ordering_rule:
+        raise UsageError("--grow needs the new count or rules: add --partitions N or --ordering-rule RULE.")
     if ws_port is None:
         ws_port = WEBSOCKET_PORT if port else 0
     if admin_port is None:
@@ -251,7 +253,8 @@ def up(
         kafka_heap,
         partitions,
         batch_seconds,
-        store=store,
+        persistence=store != NO_STORE,
+        store=store_url(store),
         archive=archive,
         archive_format=archive_format,
         archive_filters=_topic_filters(archive_topic_filter, "--archive-topic-filter"),

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 
+from bench.benches.backlog import measure_backlog
 from bench.benches.backup import measure_backup
 from bench.benches.delivered import measure_delivered, measure_delivered_edges, measure_delivered_fan_in
 from bench.benches.delivered_everyday import measure_delivered_everyday
@@ -9,6 +10,7 @@ from bench.benches.disk import measure_disk
 from bench.benches.distant_kafka import measure_distant_kafka
 from bench.benches.fleet import measure_fleet
 from bench.benches.fleet_growth import measure_fleet_growth
+from bench.benches.fsync import measure_fsync
 from bench.benches.integrations import measure_integrations
 from bench.benches.many_edges import measure_many_edges
 from bench.benches.payloads import measure_payloads
@@ -30,7 +32,9 @@ ON_DELIVERY_STACK: dict[str, Callable[[Environment], Result]] = {
     "delivered": measure_delivered,
     "delivered-fan-in": measure_delivered_fan_in,
     "delivered-edges": measure_delivered_edges,
+    "fsync": measure_fsync,
     "integrations": measure_integrations,
+    "backlog": measure_backlog,
 }
 """The benches that share `Environment.delivery_stack`. Each warms it up for the next."""
 

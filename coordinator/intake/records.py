@@ -20,7 +20,6 @@ from sluicemq.contracts.link.leases import Fence, Join, Leave
 from sluicemq.contracts.link.messages import Request
 from sluicemq.contracts.link.port import InboundMessage, Log
 from sluicemq.contracts.link.spooled import SPOOLED, unpack
-from sluicemq.contracts.routed_record import decode_route
 from sluicemq.contracts.session_event import (
     CommandGiven,
     ConnectionEnded,
@@ -67,7 +66,9 @@ class Entry(NamedTuple):
 def read_inbox(record: Message) -> Entry:
     """A record of `tbmq.msg.inbox`."""
     try:
-        message = read_publish(record.key(), record.value(), checked_headers(record), "", NO_ENVELOPE)
+        message = read_publish(
+            record.key(), record.value(), checked_headers(record), "", NO_ENVELOPE, record.timestamp()[1]
+        )
         return Entry(offset_of(record), NO_ENVELOPE, message)
     except ContractError as error:
         return Entry(offset_of(record), NO_ENVELOPE, error)
@@ -91,7 +92,7 @@ def _content(
     record: Message, headers: RecordHeaders, node: str, envelope: Envelope
 ) -> InboundMessage | LogRecord | Request | bytes:
     if envelope.kind == PUBLISH:
-        return read_publish(record.key(), record.value(), headers, node, envelope)
+        return read_publish(record.key(), record.value(), headers, node, envelope, record.timestamp()[1])
     if (log := _LOGS.get(envelope.kind)) is not None:
         own_headers = [(name, value or b"") for name, value in headers]
         return _checked(LogRecord(log, record.key() or b"", record.value(), own_headers), node)
@@ -101,7 +102,7 @@ def _content(
 
 
 def _spooled(record: Message, node: str, incarnation: str, first: SpoolPosition) -> list[Entry]:
-    """If one of the messages has to wait, the record is read again and those before it are skipped as duplicates."""
+    """If the record is read again, the messages that have taken effect are skipped as duplicates."""
     entries: list[Entry] = []
     before = offset_of(record) - 1
     for sequence, (ms, key, value, headers) in enumerate(unpack(record.value()), first.sequence):
@@ -165,7 +166,7 @@ def _checked(record: LogRecord, node: str) -> LogRecord:
         raise RecordError("a subscription's record is too large")
     author = node
     match log:
-        case Log.SESSION_EVENTS:
+        case Log.SESSION_EVENTS | Log.ANNOUNCEMENTS:
             return _session_record(record, node)
         case Log.SUBSCRIPTIONS:
             validate_filter(subscription_record.decode_key(key)[1])
@@ -177,8 +178,6 @@ def _checked(record: LogRecord, node: str) -> LogRecord:
                 or found.kind not in persisted_record.ACKNOWLEDGEMENTS
             ):
                 raise RecordError("not an acknowledgement")
-        case Log.RETURNED_SHARES:
-            decode_route(headers)
         case Log.STATES:
             state_record.validate_edge_state(node, key, value)
         case Log.HISTORY:

@@ -2,35 +2,30 @@
 
 A message's retained record and the events of its QoS 2 exchange are part of the same transaction (I5, I9).
 While there are transformations, the router hands back the value to retain instead (hooked_retention.py).
+
+A client that subscribes while a value is published must get it, live or as a copy. So each side writes first and reads
+afterwards. The transaction writes an intent to the retained log, and then reads the subscription log for its routes.
+A SUBSCRIBE writes its subscription, and then reads the retained log, which waits for the open transactions in it. At
+least one of them sees the other, and nobody needs to remember anything for later.
 """
 
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 
 from coordinator.context import CoordinatorContext
-from coordinator.publishing.delayed_publisher import DelayedPublisher, SpooledMessage
-from coordinator.publishing.delayed_quota import delayed_bytes
-from coordinator.publishing.hooked_retention import HookedRetention
-from coordinator.publishing.records import (
-    HookedMessage,
-    Prepared,
-    PublishRecords,
-    retained_headers,
-    without_routes,
-)
+from coordinator.publishing.decision import PublishDecision
+from coordinator.publishing.late_values import LateValues
+from coordinator.publishing.records import HookedMessage, Prepared, PublishRecords, retained_headers
 from coordinator.retained.quota import RetainedQuota
-from coordinator.subscriptions.pending_routes import RoutesTooLargeError
-from coordinator.subscriptions.route_headers import Header, RouteHeaders, RouteWaits
+from coordinator.subscriptions.route_headers import RouteHeaders
 from sluicemq.contracts import retained_record, session_event
-from sluicemq.contracts.hooked_record import PASSED_PREFIX, Notice
+from sluicemq.contracts.hooked_record import INTENT, PASSED_PREFIX, Notice
 from sluicemq.contracts.link.port import InboundMessage, Result
-from sluicemq.contracts.link.publishing import DELAYED_QUOTA_EXCEEDED, RETAINED_QUOTA_EXCEEDED
-from sluicemq.contracts.record_sizes import ENVELOPE_BYTES, packet_limit, record_bytes
-from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.partitioner import partition_of
+from sluicemq.contracts.record_sizes import ENVELOPE_BYTES, packet_limit
+from sluicemq.contracts.retained_record import Acceptance, RetainedRecord
 from sluicemq.contracts.session_event import ExchangesChanged
-from sluicemq.formats.errors import TopicError
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
-from sluicemq.formats.topics import DELAYED_PREFIX
 from sluicemq.kafka_config.errors import KafkaNotReadyError
 from sluicemq.kafka_io import KafkaError, Message
 from sluicemq.kafka_io.producing import OnDelivery
@@ -52,74 +47,47 @@ class BatchPublisher:
         self,
         context: CoordinatorContext,
         routes: RouteHeaders,
-        delaying: DelayedPublisher,
+        decision: PublishDecision,
         retained: RetainedQuota,
+        late: LateValues,
     ) -> None:
-        self.hooks = HookedRetention(context, retained)
+        self.hooks = decision.retention
         self._kafka = context.kafka
         self._topics = context.topics
+        self._partitions = context.partitions
         self._partitioner = context.partitioner
         self._routes = routes
-        self._waits = RouteWaits()
-        self._delaying = delaying
+        self._decision = decision
         self._retained = retained
+        self._late = late
         self._records = PublishRecords(context.topics, context.partitioner)
         self._max_bytes = MAX_PACKET_BYTES + ENVELOPE_BYTES + _ADDED_BYTES
 
     @property
     def has_delay_room(self) -> bool:
         """Whether the quota allows another delayed message."""
-        return self._delaying.quota.has_room()
+        return self._decision.delayed_quota.has_room()
 
     @property
     def has_retained_room(self) -> bool:
         """Whether the quota has enough room for an edge to acknowledge retained messages without asking."""
         return not any(usage.is_nearly_full for usage in self._retained.usage())
 
-    def prepare(
-        self, messages: Sequence[InboundMessage], key_of: Callable[[int], Hashable] | None = None
-    ) -> list[Prepared | Result | None]:
-        """Pass the barrier (I2) and the quotas. Room that is reserved for a retained message lapses if it is unused.
-
-        Args:
-            messages: In order.
-            key_of: For a caller that retries: names the message at an index, equally in each attempt.
-
-        Returns:
-            For each message: what to `write`, why it is rejected, or None if its pending routes do not fit yet. Its
-            publisher's later messages must then wait too (I3).
-        """
-        sizes = [
-            record_bytes(message.topic.encode(), message.payload, message.headers) for message in messages
-        ]
+    def prepare(self, messages: Sequence[InboundMessage]) -> list[Prepared | Result]:
+        """Pass the barrier (I2) and the quotas. Returns for each message what to `write`, or why it is rejected."""
+        sizes = [message.record_bytes for message in messages]
         if max(sizes, default=0) > self._max_bytes:  # the cluster may allow more than the default
             packet_bytes = packet_limit(record_limit(self._kafka, self._topics.publishes))
             self._max_bytes = packet_bytes + ENVELOPE_BYTES + _ADDED_BYTES
         found = self._routes.of(
             [(message.topic, message.qos, size) for message, size in zip(messages, sizes, strict=True)]
         )
-        outcomes: list[Prepared | Result | None] = []
-        delayed = delayed_size = 0
-        for index, (message, size, routes) in enumerate(zip(messages, sizes, found, strict=True)):
-            if size > self._max_bytes:
-                outcomes.append(
-                    Result(f"{size} bytes exceed the cluster's limit; see NETTY_MAX_PAYLOAD_SIZE")
-                )
-            elif message.topic.startswith(DELAYED_PREFIX):
-                wanted = delayed + 1, delayed_size + delayed_bytes(message)
-                outcomes.append(self._delay(message, *wanted))
-                if isinstance(outcomes[-1], Prepared):
-                    delayed, delayed_size = wanted
-            elif isinstance(routes, RoutesTooLargeError):
-                outcomes.append(self._after_waiting(message, key_of(index), routes) if key_of else None)
-            elif message.retain and not self.hooks.admit(message):
-                outcomes.append(RETAINED_QUOTA_EXCEEDED)
-            else:
-                read = self._routes.subscriptions_read if message.retain else None
-                outcomes.append(
-                    Prepared(message, routes, read, version=self._routes.version if message.qos else ())
-                )
-        return outcomes
+        return [
+            self._decision.decide(message, routes, self._routes.version if message.qos else ())
+            if size <= self._max_bytes
+            else Result(f"{size} bytes exceed the cluster's limit; see NETTY_MAX_PAYLOAD_SIZE")
+            for message, size, routes in zip(messages, sizes, found, strict=True)
+        ]
 
     def write_retained(self, transaction: Transaction, records: Sequence[RetainedRecord | Notice]) -> None:
         """Add notices, and the result of `hooks.records_of`, to an open transaction."""
@@ -132,14 +100,13 @@ class BatchPublisher:
                 self._topics.retained, record.record.payload or None, record.topic.encode(), headers
             )
 
-    def postpone(self, message: InboundMessage) -> Prepared:
-        """Turn a message that must wait into a delayed one, which the scheduler retries. Later ones may overtake it."""
-        return Prepared(message, slot=self._delaying.slot_after(0, message.topic))
-
     def write(
         self, transaction: Transaction, prepared: Sequence[Prepared], delivered: Delivered | None = None
     ) -> None:
         """Add messages to an open transaction, in order."""
+        reported = len(prepared)
+        if any(publish.accepted for publish in prepared):
+            prepared = self._route_after_intent(transaction, self._late.sort_out(prepared))
         positions: dict[int, _Position | None] = {}  # of the messages that are to be retained
 
         def located(index: int, error: KafkaError | None, record: Message) -> None:
@@ -152,8 +119,8 @@ class BatchPublisher:
             index for index, publish in enumerate(prepared) if self.hooks.is_left_to_hooks(publish)
         }
         for index, publish in enumerate(prepared):
-            report = partial(delivered, index) if delivered else None
-            if publish.subscriptions_read:
+            report = partial(delivered, index) if delivered and index < reported else None
+            if publish.accepted:
                 positions[index] = None
                 report = partial(located, index)
             self._produce(transaction, publish, report, is_left_to_hooks=index in left_to_hooks)
@@ -161,58 +128,51 @@ class BatchPublisher:
         if positions:
             transaction.flush()
         for index, position in positions.items():
-            message, _, read, *_ = prepared[index]
-            if position is None or read is None:
+            message, _, accepted, *_ = prepared[index]
+            if position is None or accepted is None:
                 raise KafkaNotReadyError("Kafka did not report the offset of a publish")
             report = partial(delivered, index) if delivered else None
             # A deletion reveals nothing, and must work even if a transformation drops empty payloads.
             if index in left_to_hooks and message.payload:
                 self._notify(transaction, Notice(message.topic, *position), report)
             else:
-                self._retain(transaction, message, read, position, report)
+                self._retain(transaction, message, accepted, position, report)
+
+    def _route_after_intent(self, transaction: Transaction, prepared: Sequence[Prepared]) -> list[Prepared]:
+        transaction.produce(self._topics.retained, None, INTENT, partition=0)
+        transaction.flush()
+        retained = {index: publish.message for index, publish in enumerate(prepared) if publish.accepted}
+        found = self._routes.of(
+            [(message.topic, message.qos, message.record_bytes) for message in retained.values()],
+            are_retained=True,
+        )
+        routed = list(prepared)
+        for (index, message), routes in zip(retained.items(), found, strict=True):
+            routed[index] = routed[index]._replace(
+                routes=routes, version=self._routes.version if message.qos else ()
+            )
+        return routed
 
     def _retain(
         self,
         transaction: Transaction,
         message: InboundMessage,
-        read: Header,
+        accepted: Acceptance,
         position: _Position,
         report: OnDelivery | None,
     ) -> None:
         headers = message.headers
         if isinstance(message, HookedMessage) and (stamp := message.stamp) is not None:
             headers = [*headers, *stamp.headers]
-        headers = [*retained_headers(headers, read), retained_record.id_header(*position)]
-        value = message.payload or None  # an empty payload deletes [MQTT-3.3.1-5], [MQTT-3.3.1-6]
+        headers = [*retained_headers(headers, accepted), retained_record.id_header(*position)]
+        # An empty payload deletes [MQTT-3.3.1-5], [MQTT-3.3.1-6].
+        value = message.payload if message.payload and message.retain else None
         transaction.produce(self._topics.retained, value, message.topic.encode(), headers, on_delivery=report)
 
     def _notify(self, transaction: Transaction, notice: Notice, report: OnDelivery | None) -> None:
         key, headers = notice.encode()
-        transaction.produce(self._topics.retained, None, key, headers, on_delivery=report)
-
-    def _after_waiting(
-        self, message: InboundMessage, key: Hashable, error: RoutesTooLargeError
-    ) -> Prepared | Result | None:
-        waiting_since = self._waits.ended(key, error, is_retained=message.retain)
-        if waiting_since is None:
-            return None
-        if message.retain and not self.hooks.admit(message):
-            return RETAINED_QUOTA_EXCEEDED
-        return without_routes(message, waiting_since)
-
-    def _delay(self, message: InboundMessage, count: int, size: int) -> Prepared | Result:
-        """`count` and `size` include the earlier delayed messages of its batch."""
-        try:
-            if isinstance(message, SpooledMessage):
-                return Prepared(message, slot=self._delaying.slot(message.topic, message.published_at_ms))
-            slot = self._delaying.slot(message.topic)
-        except TopicError as error:
-            return Result(str(error))
-        return (
-            Prepared(message, slot=slot)
-            if self._delaying.quota.has_room(count, size)
-            else DELAYED_QUOTA_EXCEEDED
-        )
+        partition = partition_of(notice.topic.encode(), self._partitions[self._topics.retained])
+        transaction.produce(self._topics.retained, None, key, headers, partition, report)
 
     def _produce(
         self,
@@ -222,15 +182,14 @@ class BatchPublisher:
         *,
         is_left_to_hooks: bool,
     ) -> None:
-        message, routes, read, slot, added = prepared
-        if is_left_to_hooks and read is not None:
-            added = [read, *added]  # by this header, the router knows that the value is not stored yet
+        message, routes, accepted, slot, added = prepared
+        if is_left_to_hooks and accepted is not None:
+            # By this header, the router knows that the value is not stored yet.
+            added = [accepted.header, *added]
         topic, key, headers, partition = self._records.of(message, routes, slot, added)
         if isinstance(message, HookedMessage):
             partition = self._partitioner.partition(key)
             key = PASSED_PREFIX.encode() + key
-        if slot is not None:
-            self._delaying.quota.reserve(key, delayed_bytes(message))
         transaction.produce(topic, message.payload, key, headers, partition, delivered)
 
     def _log_exchanges(

@@ -19,6 +19,8 @@ from sluicemq.contracts.link.subscriptions import (
     SubscriptionsContradicted,
     key_batches,
 )
+from sluicemq.contracts.shared_record import is_group
+from sluicemq.contracts.subscription_record import encode_headers
 
 _TOMBSTONES = 2_000  # in flight for one node, so that its restart does not block the event loop (I14)
 
@@ -50,6 +52,9 @@ class SubscriptionRequests:
 
     def _check_claim(self, _peer: Peer, query: CheckClaim, answer: Answer) -> None:
         def check() -> None:
+            if is_group(query.filter):
+                answer(ClaimChecked(self._state.groups.holder(query.client_id, query.filter)))
+                return
             holders = {query.client_id: Holder.CLAIMANT, None: Holder.NOBODY}
             answer(ClaimChecked(holders.get(self._state.claims.holder(query.filter), Holder.OTHER)))
 
@@ -62,7 +67,8 @@ class SubscriptionRequests:
             self._when_current(partial(self._compare, peer.node, expected, answer))
             return
         # No barrier: a contradiction that has not been read yet will be reported when it is.
-        found = ((key, self._state.locations.get(key)) for key in query.keys)
+        state = self._state
+        found = ((key, None if key in state.overwritten else state.locations.get(key)) for key in query.keys)
         answer(SubscriptionsContradicted([key for key, at in found if at is None or at.node != peer.node]))
 
     def _compare(self, node: str, expected: list[tuple[bytes, int]], answer: Answer) -> None:
@@ -87,7 +93,8 @@ class SubscriptionRequests:
                 self._delete_next(peer, keys, answer)
 
         for key in batch:
+            stamp = self._state.locations.stamp(key)  # its client may be moving
             self._state.locations.replace(key, None)  # the node needs no notification of these
-            self._logs.append(Log.SUBSCRIPTIONS, key, None, done=written)
+            self._logs.append(Log.SUBSCRIPTIONS, key, None, encode_headers(stamp.granted_at_ms), written)
         if not batch:
             answer(LeftoversRemoved())

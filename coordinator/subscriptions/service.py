@@ -12,11 +12,9 @@ from coordinator.context import CoordinatorContext
 from coordinator.subscriptions.baseline import Baseline, read_baseline
 from coordinator.subscriptions.locations import Location
 from coordinator.subscriptions.requests import SubscriptionRequests
-from coordinator.subscriptions.route_headers import RouteHeaders
-from coordinator.subscriptions.state import SubscriptionState, compact_subscriptions
+from coordinator.subscriptions.state import SubscriptionState, compact_subscriptions, stamp_of
 from coordinator.subscriptions.tombstones import RecentTombstones
 from coordinator.subscriptions.view import SubscriptionView
-from sluicemq.contracts.retained_record import subscriptions_header
 from sluicemq.kafka_io import Message
 from sluicemq.kafka_io.barrier import LogBarrier
 from sluicemq.kafka_io.records import position_of
@@ -72,14 +70,6 @@ class SubscriptionService:
             self._kafka, self._topic, self.partitions, self.tail, self.groups, is_stopping
         )
 
-    def route_headers(self, is_stopping: Callable[[], bool]) -> RouteHeaders:
-        """The same for a thread that publishes."""
-        return RouteHeaders(self.view(is_stopping), self.pending, self.read_header)
-
-    def read_header(self) -> tuple[str, bytes]:
-        """The `subscriptions-read` header for a retained message that is published now."""
-        return subscriptions_header(self.tail.positions)
-
     def is_clean_at(self, node: str, key: bytes) -> bool:
         """Whether a key holds a clean session's subscription at a node. Any thread may call it, after `catch_up`."""
         return self._state.locations.get(key) == Location(node, is_clean=True)
@@ -91,7 +81,7 @@ class SubscriptionService:
             value = record.value()
             if value is None:
                 self.tombstones.add(key)
-            if (node := self._state.apply(*position_of(record), key, value)) is not None:
+            if (node := self._state.apply(*position_of(record), key, value, stamp_of(record))) is not None:
                 lost[node].append(key)
         self.pending.snapshot()  # before the tail's positions let a thread pass the barrier
         for node, keys in lost.items():

@@ -54,6 +54,8 @@ class FoldTask:
     sharing: Sharing = field(default_factory=Sharing)
     recent_from: Mapping[int, int | None] = field(default_factory=dict)
     """By partition, the offset from which a broadcast is `TOO_EARLY` to store. Without an entry, none is."""
+    log_starts: Mapping[int, int] = field(default_factory=dict)
+    """By partition, the first offset that retention has left."""
 
 
 def fold_partitions(batches: Iterator[pa.RecordBatch], task: FoldTask) -> Iterator[pa.RecordBatch]:
@@ -114,6 +116,7 @@ class _Folding:
         self._unwritten = Counters()
         self._finished = task.finished.get(partition, {})
         self._smallest_body = task.sharing.smallest_body
+        self._log_start = task.log_starts.get(partition, 0)
         self._recent_from = task.recent_from.get(partition, sys.maxsize) or 0
         with self._counting_operations():
             position = store.partition_position(partition)
@@ -176,9 +179,8 @@ class _Folding:
         lists = set()
         for message in self._added():
             own = message.memory_bytes - MESSAGE_BYTES
-            size += (
-                min(own, 2 * self._smallest_body) if message.offset in lists else own
-            )  # the rest is shared
+            # The rest is shared.
+            size += min(own, 2 * self._smallest_body) if message.offset in lists else own
             lists.add(message.offset)
         return size >= CHUNK_BYTES
 
@@ -194,15 +196,16 @@ class _Folding:
             return False
         self._counters.add(self._unwritten)
         self._unwritten = Counters()
-        batch = fold.batch(self._smallest_body)
+        batch = fold.batch(self._smallest_body, self._log_start)
         counters = self._counters
-        expired = self._store.expired
-        discarded = self._store.discarded
+        lost_before = self._store.lost
         with self._counting_operations():
             counters.dropped += self._store.write(self._partition, batch)
         self.next_offset = batch.position.next_offset
-        counters.expired += self._store.expired - expired
-        counters.discarded += self._store.discarded - discarded
+        lost = self._store.lost - lost_before
+        counters.expired += lost["message_expiry"]
+        counters.discarded += lost["session_ended"]
+        counters.past_ttl += lost["ttl"]
         counters.repeats += fold.repeated
         for client_id, changes in batch.clients.items():
             if changes.discarded:

@@ -13,16 +13,17 @@ from enum import Enum, auto
 import msgspec
 
 from sluicemq.contracts.deadlines import push_deadline
+from sluicemq.contracts.deletion_times import DeletionTimes
 from sluicemq.contracts.hooked_record import TRANSFORMATIONS_TOPIC, is_transformable
 from sluicemq.contracts.publish_record import NO_PROPERTIES, MessageProperties, PublishRecord
-from sluicemq.contracts.retained_record import HookStamp, RetainedRecord
+from sluicemq.contracts.retained_record import Acceptance, HookStamp, RetainedRecord
 from sluicemq.contracts.topic_index import TopicIndex
 from sluicemq.formats.headers import USER_PROPERTY_BYTES
 from sluicemq.formats.mount_points import TENANT_ID_PREFIX, split_client_id
 from sluicemq.formats.system_topics import SYSTEM_PREFIX
 
 _DELETIONS = 10_000
-"""How many recent deletions are remembered, to recognize an older message that follows one."""
+"""How many recent deletions are kept whole, to recognize an older message that follows one."""
 _DELETION_BYTES = 16 << 20  # they have no payload, but a topic and properties
 
 
@@ -63,12 +64,18 @@ class Retained(msgspec.Struct, eq=False, gc=False):
     log_partition: int
     log_offset: int
     """The position of its record in `tbmq.msg.retained`."""
-    subscriptions_read: tuple[int, ...]
-    """As in `RetainedRecord`."""
+    accepted_at_ms: int
+    was_due: bool
+    """Its `Acceptance`."""
     size: int
     """Its `charged_bytes`."""
     stamp: HookStamp | None = None
     """As in `RetainedRecord`."""
+
+    @property
+    def accepted(self) -> Acceptance:
+        """As in `RetainedRecord`."""
+        return Acceptance(self.accepted_at_ms, self.was_due)
 
     @property
     def record(self) -> PublishRecord:
@@ -109,9 +116,10 @@ class RetainedView:
         self._expiries: list[tuple[int, str, int]] = []  # a heap: when, topic, sequence
         self._expiring = 0
         self._highest: dict[int, int] = {}
-        self._last_read: tuple[int, ...] = ()
         self._sequence = 0
         self._deletion_bytes = 0
+        self.earlier_deletions = DeletionTimes()
+        """Those that `winner` no longer returns."""
         self.charged_messages = self.charged_bytes = 0
         """What counts towards the quota."""
         self.tenant_messages: Counter[str] = Counter()
@@ -135,6 +143,11 @@ class RetainedView:
     def get(self, topic: str) -> Retained | None:
         """A topic's retained message."""
         return self._index.get(topic)
+
+    def is_current(self, topic: str, partition: int, offset: int) -> bool:
+        """Whether the publish at this position of `tbmq.msg.all` is still the topic's retained message."""
+        held = self._index.get(topic)
+        return held is not None and (held.partition, held.offset) == (partition, offset)
 
     def find(self, filter: str) -> Iterator[Retained | None]:
         """The messages that match a filter, with pauses as in `TopicIndex.find`."""
@@ -170,9 +183,7 @@ class RetainedView:
     def winner(self, topic: str) -> RetainedRecord | None:
         """A topic's current record, which may be a deletion."""
         if (held := self._index.get(topic)) is not None:
-            return RetainedRecord(
-                held.record, held.partition, held.offset, held.subscriptions_read, held.stamp
-            )
+            return RetainedRecord(held.record, held.partition, held.offset, held.accepted, held.stamp)
         return self._deletions.get(topic)
 
     def used_offsets(self) -> set[tuple[int, int]]:
@@ -192,7 +203,7 @@ class RetainedView:
             if held is not None and held.sequence == sequence:
                 empty = replace(held.record, payload=b"")
                 stamp = held.stamp and HookStamp(held.stamp.digest)
-                gone.append(RetainedRecord(empty, held.partition, held.offset, stamp=stamp))
+                gone.append(RetainedRecord(empty, held.partition, held.offset, held.accepted, stamp))
                 self._delete(gone[-1])
         return gone
 
@@ -207,12 +218,10 @@ class RetainedView:
             self._sequence += 1
             sequence = self._sequence
         self._forget(message.topic)
-        if record.subscriptions_read != self._last_read:  # consecutive records share one tuple
-            self._last_read = record.subscriptions_read
         held = Retained(
             message.topic, message.payload, message.client_id, sys.intern(message.node), message.qos,
             message.protocol, message.properties, record.partition, record.offset, sequence, expires_at, *position,
-            self._last_read, size, record.stamp,
+            *record.accepted, size, record.stamp,
         )  # fmt: skip
         if held.size:
             self.charged_messages += 1
@@ -231,7 +240,9 @@ class RetainedView:
         self._deletions[deletion.topic] = deletion
         self._deletion_bytes += charged_bytes(deletion.record, deletion.stamp)
         while len(self._deletions) > _DELETIONS or self._deletion_bytes > _DELETION_BYTES:
-            self._forget(next(iter(self._deletions)))
+            oldest = next(iter(self._deletions.values()))
+            self.earlier_deletions.add(oldest.topic, oldest.accepted.at_ms)
+            self._forget(oldest.topic)
 
     def _forget(self, topic: str) -> None:
         if (deletion := self._deletions.pop(topic, None)) is not None:

@@ -5,8 +5,8 @@ All records of a client are in the partition of its client id, and only that par
 * client id: the session. Its headers have its connection's will, unless that is large.
 * client id + U+0000 + filter: a subscription.
 * client id + U+0000 + U+0000, followed by `q2:<packet id>` for an inbound QoS 2 exchange, `will:<connection>` for a
-  will (stored in the headers, see will_record.py), `app` for an APPLICATION's progress, `return:<name>` for
-  messages that have to return to share groups, or `presence:<sequence>` for a postponed presence message.
+  will (stored in the headers, see will_record.py), `app` for an APPLICATION's progress, or `return:<name>` for
+  messages that have to return to share groups.
 
 A tombstone deletes the entry.
 """
@@ -20,9 +20,9 @@ from typing import Any, Literal
 import msgspec
 
 from sluicemq.contracts import json_text, will_record
-from sluicemq.contracts.application_progress import Progress
+from sluicemq.contracts.application_progress import Progress, covers
 from sluicemq.contracts.login import Login, RefusedLogin
-from sluicemq.contracts.presence_record import PresenceChange
+from sluicemq.contracts.persisted_record import Message
 from sluicemq.contracts.session_event import (
     NEVER,
     ConnectRequested,
@@ -30,6 +30,7 @@ from sluicemq.contracts.session_event import (
     Subscription,
     from_fields,
 )
+from sluicemq.contracts.shared_record import is_qos_2
 from sluicemq.contracts.subscription_record import SEPARATOR
 from sluicemq.contracts.typed_json import IN_HEADERS, as_fields
 from sluicemq.contracts.will_record import Will
@@ -42,7 +43,6 @@ _EXCHANGE = SEPARATOR + "q2:"
 _PROGRESS = SEPARATOR + "app"
 _WILL = SEPARATOR + "will:"
 _RETURN = SEPARATOR + "return:"
-_PRESENCE = SEPARATOR + "presence:"
 _NO_WILL = Will("", b"")
 _COMMON_FIELDS = ("state", "node", "boot", "client_type")  # many sessions share each value
 _INVALID = (ContractError, ValueError, KeyError, TypeError, AttributeError, RecursionError)
@@ -103,34 +103,29 @@ class PendingReturn:
     """The share groups' messages that this progress leaves unfinished are returned."""
     end: int | None = None
     """Only messages before this offset are returned. None returns the whole queue."""
-    sent: tuple[int, ...] = ()
-    is_sent_unknown: bool = False
-    """As in `SessionRecord`."""
-    below_qos_2: tuple[str, ...] = ()
-    """The groups that the client had subscribed to at QoS 0 or 1."""
+    sent_at_qos_2: tuple[int, ...] = ()
+    """The offsets that the client may have been sent at QoS 2, in the form of `Progress.acked`."""
     has_ended: bool = False
     """Whether it is what an ended session has left. The messages that do not return are counted as dropped.
 
     A DEVICE's whole queue is cleared afterwards. With an `end`, it returns only what has been cleared already."""
+    queue: str = ""
+    """For a clean session, the key of its queue, which is treated like a DEVICE's."""
+
+    def may_have_sent(self, message: Message) -> bool:
+        """Whether a message must not go to another member [MQTT-4.8.2-5]."""
+        return covers(self.sent_at_qos_2, message.offset) and is_qos_2(message.headers)
 
 
-@dataclass(frozen=True, slots=True)
-class PresencePart:
-    """One of a client's postponed presence messages. It can outlive the session."""
-
-    sequence: int
-
-
-KeyPart = str | int | Part | WillPart | ReturnPart | PresencePart | None
+KeyPart = str | int | Part | WillPart | ReturnPart | None
 """What a key names: a filter, a packet id, another part of a session, or None: the session itself."""
-SessionPart = Subscription | InboundExchange | Progress | StoredWill | PendingReturn | PresenceChange
+SessionPart = Subscription | InboundExchange | Progress | StoredWill | PendingReturn
 """The entries that are stored alongside a `SessionRecord`."""
 _RECORD_TYPES: dict[type, type[SessionPart]] = {
     str: Subscription,
     int: InboundExchange,
     Part: Progress,
     ReturnPart: PendingReturn,
-    PresencePart: PresenceChange,
 }
 
 
@@ -176,8 +171,8 @@ class SessionRecord:
     """Offset, packet id, offset, and so on: restored messages that the client knows by an earlier cluster's ids."""
     has_left_group: bool = False
     """Whether its queue may have messages of a share group that it does not subscribe to."""
-    has_lowered_qos: bool = False
-    """Whether a share group's message may have been sent at QoS 2 although its subscription now has less."""
+    announced: tuple[int, ...] = ()
+    """The latest `SharesAnnounced`: no other unfinished message of a share group has been sent at QoS 2."""
     has_returned: bool = False
     """Whether it is offline, and has nothing more to return to share groups."""
     history: StoredHistory | None = None
@@ -240,11 +235,6 @@ def return_key(client_id: str, name: str) -> bytes:
     return f"{client_id}{SEPARATOR}{_RETURN}{name}".encode()
 
 
-def presence_key(client_id: str, sequence: int) -> bytes:
-    """The key of a postponed presence message."""
-    return f"{client_id}{SEPARATOR}{_PRESENCE}{sequence}".encode()
-
-
 def decode_key(key: bytes | None) -> tuple[str, KeyPart]:
     """Split a key into the client id and the entry that it names.
 
@@ -259,8 +249,6 @@ def decode_key(key: bytes | None) -> tuple[str, KeyPart]:
             return client_id, Part.PROGRESS
         if part.startswith(_RETURN):
             return client_id, ReturnPart(part.removeprefix(_RETURN))
-        if part.startswith(_PRESENCE):
-            return client_id, PresencePart(int(part.removeprefix(_PRESENCE)))
         if part.startswith(_WILL) and part != _WILL:
             return client_id, WillPart(part.removeprefix(_WILL))
         return client_id, int(part.removeprefix(_EXCHANGE)) if part.startswith(SEPARATOR) else part or None

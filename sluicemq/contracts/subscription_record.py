@@ -5,11 +5,13 @@ partition is `kafka_topics.subscription_partition(filter)`.
 """
 
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 from sluicemq.contracts import json_text
 from sluicemq.formats.errors import RecordError
+from sluicemq.formats.headers import Headers
 
 SEPARATOR = "\0"
 NODE_KIND = "node"
@@ -18,8 +20,14 @@ DEVICE_KIND = "device"
 """A persistent client whose QoS 1 and 2 messages are queued in `tbmq.msg.persisted`."""
 APPLICATION_KIND = "app"
 """A persistent client whose QoS 1 and 2 messages are queued in its own Kafka topic."""
+CLAIM_KIND = "claim"
+"""A client that asks to join a share group. It has a `target` only if it is of the kind `app`, and no route."""
 CLAIMED, HELD = 0, 1
 """The `qos` of an exclusive filter's record: while it is claimed, and once the claim has won."""
+SEQUENCE = "uplink-sequence"
+"""The header that the intake adds to a remote edge's record."""
+_GRANTED_AT = "granted-at"
+_CLOCKS_MS = 1_000  # between two owners; a lost node's grant is seconds older than the next
 _PLAIN_DEVICE = re.compile(
     rb'{"filter":"[^$"\\][^"\\]*","kind":"device","node":"([\w-]+)","qos":[12]'
     rb'(?:,"(?:no_local|retain_as_published|retain_handling|subscription_id)":\w+)*}'
@@ -49,10 +57,11 @@ class SubscriptionRecord:
     subscription_id: int | None = None
     """MQTT 5: the Subscription Identifier, 1 to 268,435,455."""
     kind: str = NODE_KIND
-    """What kind of subscriber it is: `NODE_KIND`, `DEVICE_KIND` or `APPLICATION_KIND`."""
+    """What kind of subscriber it is: `NODE_KIND`, `DEVICE_KIND`, `APPLICATION_KIND` or `CLAIM_KIND`."""
     target: str | None = None
     """For the kind `app`: the suffix of its Kafka topic (`kafka_topics.application_suffix`), or of the
-    shared-subscription topic (`application_shares.share_target`).
+    shared-subscription topic (`application_shares.share_target`). For a share group's member of the kind `node`: the
+    key of its queue (`shared_record.member_queue`), if the cluster has a session store.
     """
     online: bool = True
     """For a shared subscription: whether the client is connected and can receive the group's messages."""
@@ -99,6 +108,40 @@ def encode_value(record: SubscriptionRecord) -> bytes:
     if not record.online:
         value["online"] = False
     return json_text.encode(value)
+
+
+class Stamp(NamedTuple):
+    """Orders the records of one key by their headers; 0 where one is missing."""
+
+    granted_at_ms: int = 0
+    sequence: int = 0
+
+    def precedes(self, other: Stamp) -> bool:
+        """Whether its record is of an earlier connection, or an earlier one of the same that an intake repeats."""
+        if self.granted_at_ms == other.granted_at_ms:
+            return self.granted_at_ms > 0 and 0 < self.sequence < other.sequence
+        return 0 < self.granted_at_ms < other.granted_at_ms - _CLOCKS_MS
+
+
+NO_STAMP = Stamp()
+
+
+def encode_headers(granted_at_ms: int) -> Headers:
+    """When the session's owner gave the record's writer the right to it, by the owner's clock.
+
+    A process that was frozen or cut off writes what it still had. By this time, coordinators recognize such a record.
+    """
+    return [(_GRANTED_AT, b"%d" % granted_at_ms)]
+
+
+def decode_stamp(headers: Sequence[tuple[str, bytes | None]]) -> Stamp:
+    """An invalid header counts as missing."""
+    values = dict(headers)
+    return Stamp(_number(values.get(_GRANTED_AT)), _number(values.get(SEQUENCE)))
+
+
+def _number(value: bytes | None) -> int:
+    return int(value) if value and value.isdigit() and len(value) < 19 else 0
 
 
 def node_of_plain_device(value: bytes) -> bytes | None:

@@ -29,9 +29,10 @@ from tests.simulation.hasty_clients import HASTY_CLIENTS
 from tests.simulation.omissions import omit_packets
 
 ADMINISTRATORS_KAFKA = "kafka-of-the-administrator.invalid:9092"
-_FORGETTING = 0.05
+_FORGETTING = 0.25
 _MOST_FORGOTTEN = 2
 """In one connection. More would fill a small window, and MQTT then requires the broker to wait."""
+_HANGING_SECONDS = 2.0
 _DISCONNECTING = 0.2
 """The share of an administrator's commands."""
 _RETRY_SECONDS = 0.2
@@ -62,6 +63,19 @@ class Forgetful(Subscriber):
 
 def _acknowledged_by(frame):
     return int.from_bytes(frame[2:4]) if frame[0] >> 4 == PacketType.PUBACK else None
+
+
+@dataclass(frozen=True)
+class HangingPlan(SubscriberPlan):
+    """Its handler hangs before it leaves, so it has QoS 2 messages for which it never sends PUBREC."""
+
+
+class Hanging(Subscriber):
+    async def _leave(self, client):
+        if self._context.is_roaming:
+            omit_packets(client, lambda frame: frame[0] >> 4 == PacketType.PUBREC)
+            await asyncio.wait([client.ended], timeout=_HANGING_SECONDS)
+        await super()._leave(client)
 
 
 @dataclass(frozen=True)
@@ -175,6 +189,21 @@ class Sweeping(Publisher):
 
 
 @dataclass(frozen=True)
+class ConversingPlan(PublisherPlan, SubscriberPlan):
+    """It subscribes to topics on which it also publishes. A clean session can only publish at QoS 0."""
+
+
+class Conversing(Publisher, Subscriber):
+    @property
+    def is_drained(self):
+        return Publisher.is_drained.fget(self) and Subscriber.is_drained.fget(self)
+
+    async def _prepare(self, client, session_present):
+        await Publisher._prepare(self, client, session_present)
+        await Subscriber._prepare(self, client, session_present)
+
+
+@dataclass(frozen=True)
 class AdministeredPlan(SubscriberPlan):
     """An administrator makes its changes, whether it is connected or not, and disconnects it now and then."""
 
@@ -225,7 +254,9 @@ class Administered(Subscriber):
 _CLIENTS = {
     AdministeredPlan: Administered,
     ForgetfulPlan: Forgetful,
+    HangingPlan: Hanging,
     CarelessPlan: Careless,
+    ConversingPlan: Conversing,
     RestartingPlan: Restarting,
     SweepingPlan: Sweeping,
     **HASTY_CLIENTS,

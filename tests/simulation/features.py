@@ -22,12 +22,15 @@ from tests.chaos.plan import (
 from tests.simulation.clients import (
     AdministeredPlan,
     CarelessPlan,
+    ConversingPlan,
     ForgetfulPlan,
+    HangingPlan,
     RestartingPlan,
     SweepingPlan,
 )
 from tests.simulation.hasty_clients import (
     FadingPlan,
+    FicklePlan,
     HastyPublisherPlan,
     HastySubscriberPlan,
     PromptedPlan,
@@ -71,7 +74,7 @@ def _publisher(random, name, levels=(1, 2), plan=PublisherPlan, version=None, **
 
 
 def _subscriber(random, name, filter, qos, plan=SubscriberPlan, version=None, **fields):
-    needs_mqtt_5 = "pause" in fields or plan is RestartingPlan
+    needs_mqtt_5 = "pause" in fields or "has_options" in fields or plan is RestartingPlan
     version = V5 if needs_mqtt_5 else version or random.choice((V4, V5))
     return plan(name, version, filter, qos, **(random.choice(_HABITS) | fields))
 
@@ -156,10 +159,17 @@ def device_shares(random):
 def mixed_shares(random):
     group = f"$share/mixed/{ROOT}/mixed/#"
     clean = (
-        _subscriber(random, f"member-clean-{qos}", group, qos, is_persistent=False, **_rejoining(group, qos))
+        _subscriber(
+            random, f"member-clean-{qos}", group, qos, plan, is_persistent=False, **_rejoining(group, qos)
+        )
+        for qos, plan in ((1, SubscriberPlan), (2, HangingPlan))
+    )
+    # These do not unsubscribe, so a lost node is likely to have one, with messages in flight.
+    steady = (
+        _subscriber(random, f"member-steady-{qos}", group, qos, is_persistent=False, **_perhaps_slow(random))
         for qos in (1, 2)
     )
-    return [_publisher(random, "mixed"), _subscriber(random, "member-mixed", group, 2), *clean]
+    return [_publisher(random, "mixed"), _subscriber(random, "member-mixed", group, 2), *clean, *steady]
 
 
 @feature
@@ -227,6 +237,51 @@ def subscription_changes(random):
 
 
 @feature
+def subscription_options(random):
+    """They change No Local, Retain As Published and identifiers of overlapping filters, and hear themselves or not."""
+    kept, narrow = f"{ROOT}/options/#", f"{ROOT}/options/+"
+
+    def conversing(kind):
+        own, is_persistent = f"{ROOT}/options/{kind}own", kind != "clean-"
+        levels = random.choice(((1, 2), (0, 1, 2)))
+        changes = (*product([kept], levels * 2), *product((narrow, own), (None, None, *levels)))
+        fields = {
+            "topics": ((own, random.choice((1, 2)) if is_persistent else 0),),
+            "changes": changes,
+            "between_changes": (0.02, random.choice((1.0, 4.0))),
+            "is_persistent": is_persistent,
+        }
+        name = f"{kind}conversing"
+        return _subscriber(random, name, kept, 1, ConversingPlan, retained=0.5, has_options=True, **fields)
+
+    fading = {"online": (1.0, 5.0), "offline": (0.0, 1.0), "has_options": True} | _rejoining(narrow, 2)
+    return [
+        _publisher(random, "options", plan=HastyPublisherPlan, pace=1.0, retained=0.5),
+        *map(conversing, random.sample(("device-", APPLICATION, "clean-"), 2)),
+        _subscriber(
+            random, f"{random.choice(('device-', APPLICATION))}options", kept, 1, FadingPlan, **fading
+        ),
+    ]
+
+
+@feature
+def shared_options(random):
+    """Each member has its own options, and keeps changing them. The first also changes its QoS."""
+    kind, qos = random.choice(("", "", APPLICATION)), random.choice((1, 2))
+    folder = "appshares" if kind else "opted"
+    group = f"$share/opted/{ROOT}/{folder}/#"
+    replacing = {"changes": ((group, 1), (group, 2)), "between_changes": (0.3, 5.0), "has_options": True}
+    rejoining = _rejoining(group, qos) | _perhaps_slow(random) | {"has_options": True}
+    publisher = _publisher(random, "opted", retained=0.5)
+    return [
+        replace(publisher, topics=((f"{ROOT}/{folder}/opted", qos),)),
+        _subscriber(random, f"{kind}member-opted-1", group, qos, **replacing),
+        _subscriber(random, f"{kind}member-opted-2", group, qos, is_persistent=bool(kind), **rejoining),
+        *([] if kind else [_subscriber(random, "member-opted-3", group, qos, **rejoining)]),
+    ]
+
+
+@feature
 def retained(random):
     filter = f"{ROOT}/retained/#"
 
@@ -285,6 +340,21 @@ def racing_values(random):
 
 
 @feature
+def moving_values(random):
+    """The publisher moves often, so an offline edge's spool holds values that are outdated when it returns."""
+    filter = f"{ROOT}/moving/#"
+    topics = tuple((f"{ROOT}/moving/{number}", 1) for number in range(8))
+    reading = _STEADY | _rejoining(filter, 1) | {"between_changes": (0.5, 1.5)}
+    kind = random.choice(("device-", "clean-"))
+    return [
+        PublisherPlan(
+            "publisher-moving", V5, topics, online=(0.5, 2.0), offline=(0.0, 0.1), pace=4.0, retained=0.5
+        ),
+        _subscriber(random, f"{kind}moving", filter, 1, is_persistent=kind != "clean-", **reading),
+    ]
+
+
+@feature
 def value_bursts(random):
     """Several values of one topic are in transit during each SUBSCRIBE, and a tree's copies take a while."""
     topic, tree = f"{ROOT}/bursts/hot", [f"{ROOT}/bursts/tree/{number}" for number in range(10)]
@@ -301,11 +371,46 @@ def value_bursts(random):
 
 
 @feature
+def values_across_qos(random):
+    """A topic's values alternate between the two paths to a persistent client, and some watchers are slow."""
+    topic = f"{ROOT}/mixed-values/state"
+    publisher = _publisher(random, "mixed-values", pace=2.0, retained=1.0)
+    levels = random.choice(((1, 0), (0, 1), (2, 0, 0), (0, 1, 1)))
+
+    def watcher(kind):
+        fields = random.choice(({}, {"pause": 0.05})) | {"online": (4.0, 20.0), "offline": (0.0, 2.0)}
+        return _subscriber(random, f"{kind}watcher", topic, 1, is_persistent=kind != "clean-", **fields)
+
+    return [
+        replace(publisher, topics=tuple(product([topic], levels))),
+        *map(watcher, ("device-", APPLICATION, "clean-")),
+    ]
+
+
+@feature
 def lost_acknowledgements(random):
     names, brief = ("device-fading", f"{APPLICATION}fading"), {"online": (1.0, 5.0), "offline": (0.0, 1.0)}
     return [
         _publisher(random, "fading", plan=HastyPublisherPlan, pace=1.0),
         *(_subscriber(random, name, f"{ROOT}/fading/#", 2, FadingPlan, **brief) for name in names),
+    ]
+
+
+@feature
+def changed_resends(random):
+    """They unsubscribe or change their QoS while messages are unacknowledged, and must get those again unchanged."""
+    filter = f"{ROOT}/fickle/#"
+    fields = {
+        "online": (0.5, 2.0),
+        "offline": (0.0, 0.5),
+        "changes": tuple(product([filter], (None, None, None, 0, 1, 2))),
+    }
+    return [
+        _publisher(random, "fickle", plan=HastyPublisherPlan, pace=1.0, retained=0.3),
+        *(
+            _subscriber(random, f"{kind}fickle", filter, random.choice((1, 2)), FicklePlan, **fields)
+            for kind in ("device-", APPLICATION)
+        ),
     ]
 
 
@@ -410,10 +515,13 @@ def presence(_random):
 
 @feature
 def forgotten_acknowledgements(random):
-    names, filter = ("device-forgetful", f"{APPLICATION}forgetful"), f"{ROOT}/forgotten/#"
+    """With `wrapping_ids`, a later message needs the forgotten one's packet id. One at QoS 2 cannot take another."""
+    filter = f"{ROOT}/forgotten/#"
+    roaming, steady = random.sample(("device-forgetful", f"{APPLICATION}forgetful"), 2)
     return [
-        _publisher(random, "forgotten"),
-        *(_subscriber(random, name, filter, 1, ForgetfulPlan) for name in names),
+        _publisher(random, "forgotten", pace=3.0),
+        _subscriber(random, roaming, filter, 1, ForgetfulPlan),
+        _subscriber(random, steady, filter, 2, ForgetfulPlan, **_STEADY),
     ]
 
 

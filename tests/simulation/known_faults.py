@@ -6,9 +6,11 @@ A violation that one of them explains does not stop a search, and is an expected
 import re
 from collections.abc import Callable
 from dataclasses import dataclass
+from itertools import pairwise
+from statistics import median
 
 from tests.chaos.verdict import Guarantee
-from tests.simulation import limits
+from tests.chaos.verdict.bystanders import BOUND
 from tests.simulation.report import message_in
 
 
@@ -21,103 +23,50 @@ class KnownFault:
     """Takes the scenario, the run and a violation."""
 
 
-def _is_qos_0_held_up_by_its_node(_scenario, run, violation):
-    if violation.guarantee != Guarantee.ORDER or (name := message_in(violation.text)) is None:
+def _waits_behind_lookups_of_late_values(scenario, run, violation):
+    """The node has not stalled: it acknowledges the topic's values one by one, each a lookup after the last."""
+    if violation.guarantee != Guarantee.ACKNOWLEDGEMENTS or ", and came at " not in violation.text:
         return False
-    message = _published(run, name)
-    failures = (failure for failure in run.history.failures if failure.component in message.sent_through)
-    is_held_up = any(failure.began_at - 1 < message.sent_at < failure.ended_at for failure in failures)
-    return message.qos == 0 and is_held_up
-
-
-def _waits_behind_a_publish_in_its_uplink(scenario, _run, violation):
-    is_at_an_edge = violation.guarantee == Guarantee.BYSTANDERS and "@edge" in violation.text
-    return is_at_an_edge and "full_headers" in limits.traits_of(scenario.tiny)
-
-
-def _is_overtaken_through_an_offline_edge(scenario, run, violation):
-    newer = re.search(r"is late for .+, after (#\d+)", violation.text)
-    if newer is None or "grow" not in scenario.faults:
+    if scenario.tiny.get("coordinator.publishing.fenced_writer:_BATCH") != 1:
         return False
-    older = _published(run, message_in(violation.text))
-    spooled_by = _published(run, f"{older.topic}{newer[1]}").spooled_by
-    return spooled_by is not None and spooled_by not in older.sent_through
+    topic, _, number = message_in(violation.text).partition("#")
+    latest = run.history.published[topic][: int(number) + 1][-10:]
+    pauses = [later.acknowledged_at - earlier.acknowledged_at for earlier, later in pairwise(latest)]
+    are_queued_values = all(value.retain and value.acknowledged_at > value.sent_at + 1 for value in latest)
+    return are_queued_values and len(latest) == 10 and 0.1 < median(pauses) < 0.5
 
 
-def _follows_half_a_queue(_scenario, run, violation):
-    subscribe = re.search(r"is missing for the SUBSCRIBE of (\S+) at ([\d.]+) s", violation.text)
-    if subscribe is None:
+def _waits_for_a_fenced_router(_scenario, run, violation):
+    wait = re.search(r"for its message, from ([\d.]+) s", violation.text)
+    if violation.guarantee != Guarantee.BYSTANDERS or wait is None or "in vain" in violation.text:
         return False
-    history, value = run.history, _published(run, message_in(violation.text))
-    client, asked_at = subscribe[1], float(subscribe[2]) - 0.05  # The text has rounded it.
-    session = next(
-        (each for each in history.sessions if each.client == client and each.ended_at > asked_at), None
-    )
-    ahead = []
-    for arrival in session.arrivals if session else ():
-        message = history.published[arrival.topic][arrival.number]
-        if arrival.at < asked_at:
-            continue
-        if not arrival.retain:
-            ahead.append((arrival.at, message))
-        elif message is value:
-            waiting = sum(live.acknowledged_at < ahead[0][0] for _, live in ahead)
-            return 2 * waiting >= history.limits.queued
-    return False
+    fences = (at for at, text in run.events if "matches too many new subscriptions" in text)
+    return any(abs(at - float(wait[1])) < BOUND for at in fences)
 
 
-def _counts_what_an_unserved_edge_delivered(scenario, run, violation):
-    counts = re.search(r"store has counted (\d+), but at most (\d+)", violation.text)
-    if counts is None or "upgrade" not in scenario.faults:
-        return False
-    unserved = [failure for failure in run.history.failures if failure.component == scenario.spooling_edge][
-        -1
-    ]
-    delivered = sum(
-        max(unserved.began_at, connection.accepted_at)
-        < arrival.at
-        < min(unserved.ended_at, connection.ended_at)
-        for session in run.history.sessions
-        for connection in session.connections
-        if session.is_persistent and connection.node == unserved.component
-        for arrival in session.arrivals
-    )
-    return int(counts[1]) - int(counts[2]) <= delivered
-
-
-def _published(run, name):
-    topic, _, number = name.partition("#")
-    return run.history.published[topic][int(number)]
+def _reads_hooked_values_in_a_loop(_scenario, _run, violation):
+    return "read a log in a shared loop" in violation.text and "in _in_hooks in" in violation.text
 
 
 KNOWN_FAULTS = {
-    "late-qos-0": KnownFault(
-        "A node that regains Kafka writes a closed connection's QoS 0 publishes behind the client's newer ones.",
-        (),  # It is rare. Seed 70321 finds it at commit aed6c4c1.
-        _is_qos_0_held_up_by_its_node,
+    "late-values-read-in-loop": KnownFault(
+        "To compare a late retained message with the values that are still in the hooks, a shared loop reads them "
+        "from the log itself, and its other clients wait for that (I27).",
+        (23,),
+        _reads_hooked_values_in_a_loop,
     ),
-    # It can also cost messages, which this entry does not excuse; see docs/development/test-records.md.
-    "uplink-waits-for-router": KnownFault(
-        "A publish whose routes do not fit into a header holds up its edge's whole uplink until the next rollover.",
-        (30324, 30339, 30351),
-        _waits_behind_a_publish_in_its_uplink,
+    "queued-values-looked-up": KnownFault(
+        "A retained message that has waited for a second in its own node's queue counts as possibly late, so its "
+        "transaction first catches up with the retained log twice. That takes about 0.25 s, in which the next ones "
+        "become as old. With one message in a transaction, the node then writes under four a second.",
+        (140,),
+        _waits_behind_lookups_of_late_values,
     ),
-    "moved-to-offline-edge": KnownFault(
-        "While no coordinator runs, a publisher that moves to a spooling edge overtakes its earlier messages.",
-        (),  # It is rare. Seed 5341 finds it at commit bad647dd.
-        _is_overtaken_through_an_offline_edge,
-    ),
-    "late-acknowledgements-counted": KnownFault(
-        "An edge delivers a full queue while no coordinator runs. The next forwarder counts those messages as "
-        "dropped before their acknowledgements have left the uplink.",
-        (),  # It is rare. Seed 33 finds it at the commit that added this entry.
-        _counts_what_an_unserved_edge_delivered,
-    ),
-    "half-queue-unseen": KnownFault(
-        "Live messages fill half of a queue and pass a retained copy. The verdict allows that, but counts only those "
-        "that some client has received by then, and a slow reader may be the only one.",
-        (),  # It is rare. Seed 191 finds it at commit aed6c4c1.
-        _follows_half_a_queue,
+    "fence-restarts-router": KnownFault(
+        "A message whose routes do not fit into a header restarts the router's query, and every client waits for "
+        "that. Nothing slows the subscribers, so restarts can follow one another.",
+        (),  # It is rare. Seed 128 finds it at commit 0330539c.
+        _waits_for_a_fenced_router,
     ),
 }
 

@@ -8,7 +8,7 @@ from random import Random
 
 from sluicemq.contracts.sharing import Sharing
 from tests.chaos.history import Limits
-from tests.chaos.plan import SHARING, ClientPlan
+from tests.chaos.plan import SHARING, V5, ClientPlan
 from tests.simulation import limits
 from tests.simulation.cluster import Layout
 from tests.simulation.faults import BACKGROUND, FAULTS
@@ -20,9 +20,13 @@ _NODES = ((2, 1, 0), (2, 1, 0), (2, 0, 0), (1, 1, 0), (1, 2, 0), (1, 1, 1), (0, 
 """Gateways, edges and coordinators."""
 _STRATEGIES = ("round_robin", "round_robin", "random", "sticky", "hash_topic", "hash_clientid", "local")
 _ROLLOVERS = (2.0, 6.0, 60.0)
+_CACHE_SHARE = 0.5
+"""Of the seeds with a small store, those in which it is a cache, and the user has set no limit."""
 _GROWING_SHARE = 0.1
+_POWER_CUT_SHARE = 0.1
 _TENANTS_SHARE = 0.1
 _LOGINS_SHARE = 0.25
+_IDENTIFIERS_SHARE = 0.5
 _OFFLINE_SHARE = 0.5
 _UPGRADE_SHARE = 0.2
 """Both are of the seeds with a spool."""
@@ -58,6 +62,7 @@ class Scenario:
 
     def __str__(self):
         layout, speed = self.layout, self.speed
+        stored = f"{layout.stored_limit} stored" if layout.stored_limit else f"{layout.cached} cached"
         return "\n".join(
             (
                 f"Features: {', '.join(self.features)}{' for two tenants' if self.tenants else ''}"
@@ -65,7 +70,7 @@ class Scenario:
                 f"Faults: {', '.join((*self.faults, *self.background, *limits.traits_of(self.tiny))) or 'none'}",
                 f"Cluster: {layout.gateways} gateways, {layout.edges} edges, {layout.coordinators} coordinators,"
                 f" {layout.partitions} partitions; Kafka's latency is {speed.latency * 1_000:g} ms",
-                f"Limits: {self.limits.stored} stored, {self.limits.in_flight} in flight, {self.limits.queued} queued,"
+                f"Limits: {stored}, {self.limits.in_flight} in flight, {self.limits.queued} queued,"
                 f" and {len(self.tiny)} tiny pages or batches",
             )
         )
@@ -80,11 +85,18 @@ def scenario_of(seed):
     features = _some(FEATURES, random("features").choice((1, 2, 2, 3, 3)), random)
     queues = _limits(random("limits"))
     layout = _layout(random("layout"), features, queues)
+    if queues.stored == Limits().stored or random("a cache").random() < _CACHE_SHARE:
+        layout.stored_limit, layout.cached = None, queues.stored
+        queues = replace(
+            queues, stored=Limits().stored
+        )  # No seed has so many, so the verdict excuses no loss.
     possible = [name for name, fault in FAULTS.items() if fault.is_possible(layout)]
     weights = [FAULTS[name].weight for name in possible]
     faults = random("faults").choices(possible, weights, k=random("fault count").choice((0, 1, 1, 2, 2, 3)))
     if "spool" in features and random("offline_site").random() < _OFFLINE_SHARE:
         faults.append("offline_site")
+    if random("power_cut").random() < _POWER_CUT_SHARE:
+        faults.append("power_cut")
     if "spool" in features and random("upgrade").random() < _UPGRADE_SHARE:
         faults.append("upgrade")
     if random("grow").random() < _GROWING_SHARE:
@@ -94,9 +106,9 @@ def scenario_of(seed):
     if any(plan.has_will for plan in plans):
         plans.append(will_watcher())
     plans = [replace(plan, home=f"edge{layout.edges}") if plan.home else plan for plan in plans]
-    tiny, speed = limits.choose(random("tiny")), _speed(random("speed"))
-    if "full_headers" in limits.traits_of(tiny):  # Publishes then wait for the next rollover.
-        layout.rollover_seconds = min(_ROLLOVERS)
+    if random("identifiers").random() < _IDENTIFIERS_SHARE:
+        plans = [replace(plan, has_identifiers=plan.version is V5) for plan in plans]
+    tiny, speed = limits.choose(random("tiny"), features), _speed(random("speed"))
     tenants = TENANTS if random("tenants").random() < _TENANTS_SHARE else ()
     has_logins = random("logins").random() < _LOGINS_SHARE
     return Scenario(

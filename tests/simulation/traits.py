@@ -45,11 +45,13 @@ def traits_of(scenario):
         "spreading_shares": layout.settings["share_strategy"] in ("round_robin", "random"),
         "tenants": bool(scenario.tenants),
         "logins": scenario.has_logins,
+        "identifiers": any(plan.has_identifiers for plan in scenario.plans),
         "no_faults": not scenario.faults,
         "small_pages": _PAGE in scenario.tiny,
         "several_faults": len(scenario.faults) > 1,
         "slow_leaving_member": any(map(_is_slow_leaving_member, scenario.plans)),
         "small_store": limits.stored < _SMALL,
+        "small_cache": layout.cached < _SMALL,
         "small_queues": limits.queued < _SMALL,
     }
     present = (name for name, is_present in cluster.items() if is_present)

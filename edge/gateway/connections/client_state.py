@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from edge.gateway.connections.rate_limits import DeliveryLimit, RateLimit
 from edge.gateway.connections.session_handle import SessionHandle
+from edge.gateway.matching.value_order import ValueOrder
 from sluicemq.contracts.login import NO_LOGIN
 from sluicemq.contracts.will_record import Will
 from sluicemq.formats.headers import Headers
@@ -14,7 +15,6 @@ from sluicemq.formats.mount_points import MountPoint, split_client_id
 if TYPE_CHECKING:
     from edge.gateway.connections.held_messages import HeldMessages
     from edge.gateway.matching.history import SubscriptionHistory
-    from edge.gateway.matching.last_sent import LastSent
     from edge.gateway.matching.move import Move
     from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
     from sluicemq.identity.rules import Permissions
@@ -35,6 +35,12 @@ class SessionFeed(Protocol):
     def progress(self, end: int = 0) -> int | None:
         """The offset in the log that it has reached; None once its backlog and all before `end` are sent."""
 
+    def has_sent(self, end: int) -> bool:
+        """Whether its backlog and all messages before `end` are sent or dropped, even while they are being paced."""
+
+    def refresh(self) -> None:
+        """Have `has_sent` advance although the client gets no message."""
+
 
 class ClientState:
     """The part of `Connection` that is independent of the socket."""
@@ -48,6 +54,7 @@ class ClientState:
         "feed",
         "filters",
         "handle",
+        "has_lowered_qos_2",
         "has_published",
         "headers",
         "held_bytes",
@@ -59,7 +66,6 @@ class ClientState:
         "is_persistent",
         "is_will_triggered",
         "keep_alive",
-        "last_sent",
         "login",
         "max_subscriptions",
         "mount",
@@ -72,6 +78,7 @@ class ClientState:
         "total_rate",
         "unconfirmed",
         "user_name",
+        "value_order",
         "wants_more",
         "will",
     )
@@ -129,12 +136,14 @@ class ClientState:
         """Delivers from that log, from just before CONNACK to the end of the connection."""
         self.history: SubscriptionHistory | None = None
         """The earlier subscriptions of its persistent session, while messages may predate a change."""
-        self.last_sent: LastSent | None = None
-        """The retained values that its persistent session was sent last."""
+        self.has_lowered_qos_2 = False
+        """Whether its session's log has sent it a message at QoS 1 that was published at QoS 2."""
+        self.value_order: ValueOrder | None = None
+        """Set once its persistent session has had a message with RETAIN."""
         self.move: Move | None = None
         """Set if its persistent session has come from another node with subscriptions."""
         self.held_messages: HeldMessages | None = None
-        """Set while a new subscription gets its retained messages."""
+        """Set while a new subscription gets its retained messages, or a live message waits for others."""
         self.is_fenced = False
         """Whether its session may have moved. Its unwritten QoS 1 and 2 publishes are then withdrawn."""
         self.is_will_triggered = False
@@ -153,3 +162,9 @@ class ClientState:
         """Update `incoming` after one of its parts has changed."""
         rates = self.own_rate or self.client_rate, self.tenant_rate, self.total_rate
         self.incoming = tuple(filter(None, rates))
+
+
+def value_order_of(client: ClientState) -> ValueOrder:
+    """A client's, which it gets with its first message that has RETAIN."""
+    client.value_order = client.value_order or ValueOrder()
+    return client.value_order

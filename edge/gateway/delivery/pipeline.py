@@ -13,11 +13,12 @@ from edge.gateway.delivery.devices.streams import Streams
 from edge.gateway.delivery.fanout import Fanout
 from edge.gateway.delivery.persistent_sessions import PersistentSessions
 from edge.gateway.delivery.read_ahead import DeliveryMemory
-from edge.gateway.delivery.share_returner import ShareReturner
+from edge.gateway.delivery.value_waits import ValueWaits
 from edge.gateway.limits.client_rates import open_rates
 from edge.gateway.matching.local import LocalSubscriptions
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
+from edge.gateway.subscriptions.queue_barrier import QueueBarrier
 from edge.gateway.subscriptions.retained.order import LiveOrder
 from edge.gateway.tracing.tracing import Tracing
 from sluicemq.contracts.probe_record import ProbeAnswer
@@ -36,21 +37,20 @@ class DeliveryPipeline:
         session_events: SessionEvents,
         subscribing: NodeSubscriptions,
         order: LiveOrder[Connection],
+        barrier: QueueBarrier,
         probe_answered: Callable[[ProbeAnswer], None],
     ) -> None:
         config = context.config
-        link = context.link
         counters = context.counters
-        returning = ShareReturner(link, counters)
         fanout = Fanout(
             local,
             deduplication,
             counters,
             probe_answered,
             registry.connected,
-            returning.requeue_record,
             order,
             tracing,
+            ValueWaits(barrier),
             CleanQueues(config.max_total_unsent_bytes, registry, counters).count,
         )
         memory = DeliveryMemory(config.delivery_buffer_bytes, counters)
@@ -61,10 +61,10 @@ class DeliveryPipeline:
             if context.has_store
             else None
         )
+        if devices is not None:
+            subscribing.share_claims.open_queue = devices.open_clean
         self._applications = Applications(context, local, deduplication, session_events, memory)
-        self.sessions = PersistentSessions(
-            subscribing, devices, self._applications, returning, config.mqtt_limits
-        )
+        self.sessions = PersistentSessions(subscribing, devices, self._applications, config.mqtt_limits)
         self.rates = open_rates(config)
 
     async def stop(self) -> None:

@@ -23,14 +23,16 @@ from edge.gateway.subscriptions.authorization import (
     unauthorized,
     withhold_client_topics,
 )
+from edge.gateway.subscriptions.change_effects import Versions, held_versions
 from edge.gateway.subscriptions.exclusive import Exclusive, unwrapped
 from edge.gateway.subscriptions.floors import SubscriptionFloors
-from edge.gateway.subscriptions.registry import Registry, is_application_share
-from edge.gateway.subscriptions.retained.reading import FilterLookup
+from edge.gateway.subscriptions.history_room import HistoryRoom
+from edge.gateway.subscriptions.registry import Registry
 from edge.gateway.subscriptions.retained.service import PendingPacket
+from edge.gateway.subscriptions.share_claims import ShareClaims
 from edge.gateway.subscriptions.transitions import Transitions
-from edge.gateway.subscriptions.work_queue import Blocking, Done, WorkQueues, slices
-from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter
+from edge.gateway.subscriptions.work_queue import Blocking, Done, Handler, WorkQueues, slices
+from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter, kind_of
 from edge.mqtt import packets
 from edge.mqtt.reason_codes import FAILURE, ReasonCode
 from edge.mqtt.states import State
@@ -39,6 +41,7 @@ from sluicemq.contracts.client_activity import SUBSCRIBE
 from sluicemq.contracts.link.port import Result
 from sluicemq.contracts.session_subscriptions import ended_together
 from sluicemq.contracts.shared_record import is_group
+from sluicemq.contracts.subscription_record import DEVICE_KIND
 from sluicemq.formats.mount_points import MountPoint, is_too_long
 from sluicemq.formats.topics import is_exclusive, parse_exclusive
 from sluicemq.telemetry.counters import Counters
@@ -46,6 +49,8 @@ from sluicemq.telemetry.refusals import PER_CLIENT
 
 Answer = Callable[[list[int]], None]
 """Receives a packet's reason codes."""
+UNSUBSCRIBE_REFUSED = ReasonCode.IMPLEMENTATION_SPECIFIC_ERROR
+"""An UNSUBACK has no code for an exceeded quota."""
 
 
 @dataclass(slots=True)
@@ -92,9 +97,11 @@ class PacketHandler:
         registry: Registry,
         writer: SubscriptionWriter,
         exclusive: Exclusive,
+        share_claims: ShareClaims,
         denied: DeniedFilters,
         floors: SubscriptionFloors,
         transitions: Transitions,
+        room: HistoryRoom,
         counters: Counters,
     ) -> None:
         self._counters = counters
@@ -103,9 +110,11 @@ class PacketHandler:
         self._retained = registry.retained
         self._writer = writer
         self._exclusive = exclusive
+        self._share_claims = share_claims
         self._denied = denied
         self._floors = floors
         self._transitions = transitions
+        self._room = room
 
     def subscribe(
         self,
@@ -143,7 +152,7 @@ class PacketHandler:
     def revoke(self, connection: Connection, filters: Iterable[str], writes: PendingWrites) -> None:
         """End at most a batch of subscriptions at once, without notifying the client."""
         filters = list(filters)
-        with self._changing(connection, filters, writes.add()) as removals:
+        with self._changing(connection, filters, writes.add(), is_revoked=True) as removals:
             removed = [
                 ended_filter for filter in filters for ended_filter in self._remove(connection, filter)
             ]
@@ -166,24 +175,48 @@ class PacketHandler:
         if all(self._only_repeats(connection, part) for part in parts):
             self._repeat_all(connection, parts, done)
             return None
+        return self._when_room(self._subscribe_now, connection, parts, done)
+
+    def _when_room(
+        self, handler: Handler[_Part], connection: Connection, parts: list[_Part], done: Done
+    ) -> Blocking:
+        """Apply a batch once the session's history can keep it, and in pieces if not even an empty one can."""
+
+        async def wait_first() -> None:
+            await self._room.wait(connection, _wanted(parts))
+            is_too_large = connection.history is None and self._room.lacking(connection, _wanted(parts))
+            if is_too_large and len(_accepted(parts)) > 1:
+                first, second = _halves(parts)
+                await _finished(self._when_room(handler, connection, first, lambda: None))
+                await _finished(self._when_room(handler, connection, second, done))
+            else:
+                await _finished(handler(connection, parts, done))
+
+        if connection.is_persistent and self._room.lacking(connection, _wanted(parts)):
+            return wait_first()
+        return handler(connection, parts, done)
+
+    def _subscribe_now(self, connection: Connection, parts: list[_Part], done: Done) -> Blocking:
         self._apply_quota(connection, [part for part in parts if not part.request.by_administrator])
+        self._refuse_excess(connection, parts, ReasonCode.QUOTA_EXCEEDED)
         filters = _accepted(parts)
         withhold_client_topics(connection, filters)
-        groups = [filter for filter in filters if is_application_share(connection, filter)]
+        groups = [filter for filter in filters if is_group(filter)]
         claims = [filter for filter in filters if is_exclusive(filter)]
         awaited = {known for part in parts if (known := part.request.floors_known) and not known.is_set()}
 
         async def look_up_first() -> None:
-            rejected = await self._registry.shares.prepare(groups) | await self._exclusive.claim(
-                connection, claims
-            )
+            rejected = await self._share_claims.claim(connection, groups)
+            rejected |= await self._exclusive.claim(connection, claims)
             for known in awaited:
                 await known.wait()
             for part in parts:
                 part.reject(rejected)
             self._add_all(connection, parts, done)
 
-        if (groups or claims or awaited) and connection.core.state is not State.CLOSED:
+        is_open = connection.core.state is not State.CLOSED
+        outlives_connection = bool(groups) and kind_of(connection) == DEVICE_KIND
+        if (groups or claims or awaited) and (is_open or outlives_connection):
             return look_up_first()
         for part in parts:  # lookups for a closed connection would delay the client's next one
             part.reject(dict.fromkeys(groups + claims, ReasonCode.UNSPECIFIED_ERROR))
@@ -225,13 +258,22 @@ class PacketHandler:
                 self._retained.add_filter(
                     pending, position, part.request.subscriptions[position], is_new=False
                 )
-            self._retained.asked(pending, is_writing=False)
         written()
 
     def _apply_quota(self, connection: Connection, parts: list[_Part]) -> None:
         excess = self._registry.quota.excess(connection, _accepted(parts))
         for part in parts:
             part.reject(excess)
+
+    def _refuse_excess(self, connection: Connection, parts: list[_Part], reason: int) -> None:
+        """Refuse the changes that a persistent session has no room to keep."""
+        if not connection.is_persistent:
+            return
+        if refused := set(self._room.refuse(connection, _wanted(parts))):
+            names = (filter for filter in _accepted(parts) if (parse_exclusive(filter) or filter) in refused)
+            reasons = dict.fromkeys(names, reason)
+            for part in parts:
+                part.reject(reasons)
 
     def _add_all(self, connection: Connection, parts: list[_Part], done: Done) -> None:
         def reported(result: Result) -> None:
@@ -253,7 +295,6 @@ class PacketHandler:
                 for position, _ in part.accepted():
                     if subscription := self._add(pending, part.request, position, floors, writes):
                         added.append((part.request, position, subscription))
-                self._retained.asked(pending, is_writing=bool(added))
             if added:
                 subscriptions = [subscription for _, _, subscription in added]
                 self._writer.report_added(connection, subscriptions, partial(writes.expect, reported))
@@ -282,9 +323,8 @@ class PacketHandler:
         connection = pending.connection
         wanted = unwrapped(request.subscriptions[position])
         held = self._registry.get(connection, wanted.filter)
-        lookup = None
         if connection.core.state is not State.CLOSED:
-            lookup = self._retained.add_filter(pending, position, wanted, is_new=held is None)
+            self._retained.add_filter(pending, position, wanted, is_new=held is None)
         if held is not None and self._is_repeat(connection, wanted, request):
             return None
         subscription = session_event.Subscription(
@@ -298,24 +338,27 @@ class PacketHandler:
             request.by_administrator,
         )
         self._registry.add(connection, subscription)
-        durable = writes.expect(partial(self._written, request, position, lookup))
+        durable = writes.expect(partial(self._written, request, position))
         self._writer.put(connection, subscription, durable)
         return subscription
 
-    def _unsubscribe(self, connection: Connection, parts: list[_Part], done: Done) -> None:
+    def _unsubscribe(self, connection: Connection, parts: list[_Part], done: Done) -> Blocking:
+        return self._when_room(self._unsubscribe_now, connection, parts, done)
+
+    def _unsubscribe_now(self, connection: Connection, parts: list[_Part], done: Done) -> None:
+        self._refuse_excess(connection, parts, UNSUBSCRIBE_REFUSED)
         begun, written = self._begin(connection, parts, done)
         removed = []
         with self._changing(connection, _accepted(parts), written) as writes:
-            for part, pending in begun:
+            for part, _ in begun:
                 for position, filter in part.accepted():
                     ended = self._remove(connection, filter)
                     if not ended:
                         part.request.reasons[position] = ReasonCode.NO_SUBSCRIPTION_EXISTED
                     for ended_filter in ended:
-                        durable = writes.expect(partial(self._written, part.request, position, None))
+                        durable = writes.expect(partial(self._written, part.request, position))
                         self._writer.delete(connection, ended_filter, durable)
                     removed += ended
-                self._retained.asked(pending)
             self._writer.report_removed(connection, removed, writes.expect)
 
     def _remove(self, connection: Connection, filter: str) -> list[str]:
@@ -366,25 +409,47 @@ class PacketHandler:
 
     @contextmanager
     def _changing(
-        self, connection: Connection, filters: Iterable[str], done: Done
+        self, connection: Connection, filters: Iterable[str], done: Done, *, is_revoked: bool = False
     ) -> Iterator[PendingWrites]:
         """For a block that changes these filters. Calls back once the change applies to all later publishes."""
         plain = (parse_exclusive(filter) or filter for filter in filters)
-        before = {filter: self._registry.get(connection, filter) for filter in plain}
+        before = held_versions(self._registry, connection, plain)
         writes = PendingWrites(lambda: finish(done))
         yield writes
-        finish: Callable[[Done], None] = self._transitions.begin(connection, before)
+        finish: Callable[[Done], None] = self._transitions.begin(connection, before, is_revoked=is_revoked)
         writes.done()
 
-    def _written(self, request: _Request, position: int, lookup: FilterLookup | None, result: Result) -> None:
+    def _written(self, request: _Request, position: int, result: Result) -> None:
         if result.error is not None:
             request.reasons[position] = ReasonCode.UNSPECIFIED_ERROR
-        elif lookup is not None:
-            self._retained.placed(lookup, result)
 
 
 def _accepted(parts: Iterable[_Part]) -> list[str]:
     return [filter for part in parts for _, filter in part.accepted()]
+
+
+def _halves(parts: list[_Part]) -> tuple[list[_Part], list[_Part]]:
+    if len(parts) > 1:
+        return parts[: len(parts) // 2], parts[len(parts) // 2 :]
+    request, span = parts[0].request, parts[0].span
+    middle = (span.start + span.stop) // 2
+    return [_Part(request, slice(span.start, middle))], [_Part(request, slice(middle, span.stop))]
+
+
+async def _finished(blocking: Blocking) -> None:
+    if blocking is not None:
+        await blocking
+
+
+def _wanted(parts: Iterable[_Part]) -> Versions:
+    wanted: dict[str, Subscription | None] = {}
+    for part in parts:
+        for position, filter in part.accepted():
+            version = None
+            if asked := part.request.subscriptions:
+                version = Subscription(asked[position].qos, asked[position].no_local)
+            wanted[parse_exclusive(filter) or filter] = version
+    return wanted
 
 
 def _has_same_options(held: Subscription, wanted: packets.Subscription, request: _Request) -> bool:

@@ -1,23 +1,25 @@
-"""Records the changes that affect a persistent client's messages in transit, and finds where each ends (ADR 18)."""
+"""Records the changes that affect a persistent client's messages in transit, and finds where each ends (ADR 18).
 
-from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping
+A session keeps a change until its client has finished all messages from that time, and at least for `PUBLISH_MS`.
+"""
+
+import asyncio
+from collections.abc import Callable
 from functools import partial
 
 from edge.gateway.connections.connection import Connection
-from edge.gateway.matching.history import Change, SubscriptionHistory
-from edge.gateway.matching.local import Subscription
+from edge.gateway.matching.history import PUBLISH_MS, Change, Done, SubscriptionHistory
+from edge.gateway.subscriptions import history_room
+from edge.gateway.subscriptions.change_effects import Versions, effects_of, held_versions, is_undone_with
 from edge.gateway.subscriptions.floors import SubscriptionFloors
+from edge.gateway.subscriptions.queue_barrier import QueueBarrier
 from edge.gateway.subscriptions.registry import Registry
 from edge.gateway.subscriptions.writer import SubscriptionWriter
+from edge.mqtt.states import State
 from sluicemq.contracts.session_event import StoredHistory
-from sluicemq.contracts.shared_record import is_group
-from sluicemq.formats.topics import overlaps, shape_of
+from sluicemq.contracts.wall_clock import epoch_ms
 
-_COMPARED = 20  # among more filters of one QoS, one is assumed to overlap, which only delays the answer
-
-Done = Callable[[], None]
-Versions = Mapping[str, Subscription | None]
+_PAUSE = 1.0  # seconds; it spaces the barriers, and lets the acknowledgements of finished messages be written
 
 
 class Transitions:
@@ -28,122 +30,119 @@ class Transitions:
         registry: Registry,
         writer: SubscriptionWriter,
         floors: SubscriptionFloors,
+        barrier: QueueBarrier,
     ) -> None:
         self._registry = registry
-        self._local = registry.local
         self._writer = writer
         self._floors = floors
+        self._barrier = barrier
+        self._timers: dict[Connection, asyncio.TimerHandle] = {}
 
-    def begin(self, connection: Connection, before: Versions) -> Callable[[Done], None]:
+    def begin(self, connection: Connection, before: Versions, *, is_revoked: bool) -> Callable[[Done], None]:
         """Note that some filters have just changed.
+
+        Args:
+            connection: The client.
+            before: What the filters had.
+            is_revoked: Whether it has lost the right to them. That cannot be refused, but may drop their messages.
 
         Returns:
             What to call once their records are durable. It calls back when the client may be answered.
         """
         if not connection.is_persistent:
             return _at_once
-        if connection.handle is not None and _has_group_at_qos_2(before):
-            connection.handle.left_groups_below_qos_2 = False
-        current = partial(self._registry.get, connection)
-        before = {
-            name: subscription
-            for name, subscription in before.items()
-            if _is_change(name, subscription, current(name))
-        }
-        connection.forget_old_history()
-        if not before:
+        after = held_versions(self._registry, connection, before)
+        if is_revoked:
+            unrecorded = set(history_room.unfitting(self._registry, connection, before, after))
+            before = {filter: version for filter, version in before.items() if filter not in unrecorded}
+        effects = list(effects_of(self._registry, connection, before, after))
+        has_plenty_of_room = history_room.has_plenty(connection)
+        kept = [effect for effect in effects if effect.is_needed or (effect.is_useful and has_plenty_of_room)]
+        if kept and connection.history is None:
+            connection.history = SubscriptionHistory(StoredHistory())
+        if (history := connection.history) is None:
             return _at_once
-        finish: Callable[[Done], None] = _at_once
-        if levels := set(self._affected_levels(connection, before)):
-            if connection.history is None:
-                connection.history = SubscriptionHistory(StoredHistory())
-            history = connection.history
-            change = history.begin(self._registry.offsets.arrived(), len(self._local.view(connection)))
-            finish = partial(self._finish, connection, history, change, len(levels) > 1)
-        if connection.history is not None:  # also without a transition, or it could not undo its own changes
-            for filter, subscription in before.items():
-                connection.history.add(filter, subscription, is_removed=current(filter) is None)
-        if len(levels) > 1:
-            self._writer.report_history(connection)
-        return finish
+
+        change = history.begin(self._registry.offsets.arrived()) if kept else None
+        for effect in kept:
+            history.add(effect.filter, effect.before)
+        # Without a transition of their own, these join the latest one, which could not be undone without them.
+        for effect in effects:
+            if is_undone_with(history, effect):
+                history.add(effect.filter, effect.before, is_removed=effect.after is None)
+        if change is None:
+            return _at_once
+
+        self._adopt(connection, history)
+        is_stored = any(effect.is_stored for effect in kept)
+        if is_stored:
+            history.store()
+        return partial(self._finish, history, change, is_stored)
 
     def resume(self, connection: Connection, done: Done) -> None:
         """Finish the transitions that the session's last connection left open."""
-        history = connection.history
+        if (history := connection.history) is not None:
+            self._adopt(connection, history)
         if history is not None and history.changes[-1].end is None:
-            self._finish(connection, history, history.changes[-1], True, done)
+            self._finish(history, history.changes[-1], True, done)
         else:
             done()
 
-    def _finish(
-        self,
-        connection: Connection,
-        history: SubscriptionHistory,
-        change: Change,
-        is_stored: bool,
-        done: Done,
-    ) -> None:
+    def leave(self, connection: Connection) -> None:
+        """A connection has ended, and its last change has been applied."""
+        if (timer := self._timers.pop(connection, None)) is not None:
+            timer.cancel()
+
+    def _finish(self, history: SubscriptionHistory, change: Change, is_stored: bool, done: Done) -> None:
         version = tuple(self._writer.ends)
+        answer = partial(history_room.slowed, history, done)
 
         def refreshed() -> None:
             history.end(change, self._registry.offsets.floors(), version)
             if is_stored:
-                self._writer.report_history(connection, done)
+                history.store(answer)
             else:
-                done()
+                answer()
 
         self._floors.ask(refreshed)
 
-    def _affected_levels(self, connection: Connection, before: Versions) -> Iterator[int]:
-        """Each QoS from or to which a message in transit may have changed."""
-        unchanged: dict[int, list[str]] | None = None
-        for filter, old in before.items():
-            new = self._registry.get(connection, filter)
-            levels = {subscription.qos for subscription in (old, new) if subscription is not None}
-            if shape_of(filter) is None:
-                matching = self._local.counting(connection, filter, filter)
-                levels.update(
-                    subscription.qos for name, subscription in matching.items() if name not in before
-                )
-            else:
-                if unchanged is None:
-                    unchanged = self._unchanged_by_qos(connection, before)
-                for qos, others in unchanged.items():
-                    if qos not in levels and (
-                        len(others) > _COMPARED or any(overlaps(filter, other) for other in others)
-                    ):
-                        levels.add(qos)
-            if old and not new and old.qos == 2 and _may_resend(connection):
-                levels.add(0)  # so it is stored: after this node's loss, it shows that PUBRELs may be due
-            # Without its subscription, a message in flight would be resent as it was published [MQTT-4.4.0-1].
-            may_resend_qos_1 = old and not new and old.qos == 1 and _may_resend(connection)
-            is_replaced = old and new
-            if len(levels) > 1 or is_replaced or may_resend_qos_1:
-                yield from levels
-            elif new and not new.qos and connection.history is not None:
-                yield 0  # as part of the previous change, it would seem to replace what that one removed
+    # pruning
 
-    def _unchanged_by_qos(self, connection: Connection, changed: Versions) -> dict[int, list[str]]:
-        filters = defaultdict(list)
-        for filter in self._local.view(connection):
-            if filter not in changed:
-                filters[self._local.holders(filter)[connection].qos].append(filter)
-        return filters
+    def _adopt(self, connection: Connection, history: SubscriptionHistory) -> None:
+        if connection not in self._timers:
+            history.write = partial(self._store, connection)
+            self._prune_later(connection, history)
 
+    def _store(self, connection: Connection, done: Done) -> None:
+        def written() -> None:
+            done()
+            connection.changed()  # messages may be held for it
 
-def _may_resend(connection: Connection) -> bool:
-    """Whether it has deliveries in flight, or has inherited some that it may not have sent again yet."""
-    has_inherited = connection.handle is not None and connection.handle.sent is None
-    return bool(connection.core.in_flight) or has_inherited
+        self._writer.report_history(connection, written)
 
+    def _prune_later(self, connection: Connection, history: SubscriptionHistory) -> None:
+        due_in = (history.changes[0].at_ms + PUBLISH_MS - epoch_ms()) / 1_000
+        self._call_later(connection, max(due_in, _PAUSE), partial(self._await_messages, connection, history))
 
-def _has_group_at_qos_2(versions: Versions) -> bool:
-    return any(old is not None and old.qos == 2 and is_group(filter) for filter, old in versions.items())
+    def _await_messages(self, connection: Connection, history: SubscriptionHistory) -> None:
+        if connection.core.state is State.CLOSED:
+            self.leave(connection)
+        elif connection.feed is None:  # its session is still being resumed
+            self._prune_later(connection, history)
+        else:
+            prune = partial(self._prune, connection, history, epoch_ms())
+            self._barrier.when_finished(connection, partial(self._call_later, connection, _PAUSE, prune))
 
+    def _prune(self, connection: Connection, history: SubscriptionHistory, finished_at_ms: int) -> None:
+        history.prune(finished_at_ms)
+        if history.changes:
+            self._prune_later(connection, history)
+        else:
+            connection.history = None
+            del self._timers[connection]
 
-def _is_change(filter: str, old: Subscription | None, new: Subscription | None) -> bool:
-    """A shared subscription overlaps nothing, so only its replacement counts."""
-    return old != new and not (is_group(filter) and None in (old, new))
+    def _call_later(self, connection: Connection, seconds: float, callback: Done) -> None:
+        self._timers[connection] = asyncio.get_running_loop().call_later(seconds, callback)
 
 
 def _at_once(done: Done) -> None:

@@ -8,11 +8,13 @@ Publishes and records are durable and take effect once. Requests only change a c
 those that still matter on `CoordinatorChanged`.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from enum import StrEnum
 from typing import NamedTuple, Protocol
 
 from sluicemq.contracts.link.messages import Event, Query, Request
+from sluicemq.contracts.record_sizes import record_bytes
+from sluicemq.contracts.retained_record import Acceptance
 from sluicemq.formats.headers import Headers
 
 
@@ -20,11 +22,12 @@ class Log(StrEnum):
     """The cluster-wide topics that an edge contributes to. Records have the format of the topic."""
 
     SESSION_EVENTS = "session"
+    ANNOUNCEMENTS = "announcement"
+    """The session events that precede a share group's QoS 2 deliveries. Always fenced, so an owner has them all."""
     SUBSCRIPTIONS = "subscription"
     ACKNOWLEDGEMENTS = "acknowledgement"
     DISCARDS = "discard"
     """Events for messages that the edge dropped. Always fenced: another connection may want those."""
-    RETURNED_SHARES = "returned"
     COMMAND_ANSWERS = "command-answer"
     STATES = "state"
     HISTORY = "history"
@@ -55,6 +58,7 @@ class InboundMessage:
     """A message on its way to `tbmq.msg.all`. The sender subclasses it to receive the result."""
 
     __slots__ = (
+        "accepted",
         "client_id",
         "connection_id",
         "exchange",
@@ -63,7 +67,6 @@ class InboundMessage:
         "qos",
         "retain",
         "topic",
-        "waiting_since",
     )
 
     topic: str
@@ -78,8 +81,8 @@ class InboundMessage:
     """Empty if no client published it."""
     exchange: int
     """The packet id of a persistent session's QoS 2 publish, otherwise 0. The coordinator logs that exchange."""
-    waiting_since: Mapping[int, int] | None
-    """For the coordinator: how far it had read the subscription log when the message began to wait."""
+    accepted: Acceptance | None
+    """Only with RETAIN; None for now."""
 
     def __init__(
         self,
@@ -100,11 +103,12 @@ class InboundMessage:
         self.client_id = client_id
         self.connection_id = connection_id
         self.exchange = exchange
-        self.waiting_since = None
+        self.accepted = None
 
-    def postpone(self) -> bool:
-        """Called when it must wait for the router in this process's memory. False rejects it instead."""
-        return True
+    @property
+    def record_bytes(self) -> int:
+        """The size of its Kafka record, without routes."""
+        return record_bytes(self.topic.encode(), self.payload, self.headers)
 
     def is_withdrawn(self) -> bool:
         """Whether it must not be written any more; it is then settled with `FENCED`."""
@@ -133,7 +137,10 @@ class Link(Protocol):
 
     @property
     def stalled_for(self) -> float:
-        """Seconds for which writes have made no progress. Any thread may read it."""
+        """Seconds for which Kafka has acknowledged no write. Any thread may read it.
+
+        Waiting behind a spool does not count: heartbeats and reports pass it, and `Spool.is_behind` covers the rest.
+        """
 
     def publish(self, message: InboundMessage, /) -> None:
         """Publish in the order of the calls. The caller bounds how many messages are unsettled."""

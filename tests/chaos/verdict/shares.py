@@ -5,7 +5,7 @@ Messages are required from the SUBACK of a persistent member that never unsubscr
 
 from collections.abc import Iterator, Sequence
 from functools import partial
-from itertools import pairwise
+from itertools import islice, pairwise, takewhile
 
 from tests.chaos.history import EDGE, GATEWAY, KAFKA, NEVER, STORE, Connection, Message, Session
 from tests.chaos.verdict.cases import Case, Guarantee
@@ -70,7 +70,7 @@ def _check_repeats(
     if len(copies) == 1:
         return
     of_receiver = partial(_taken_back, evidence, group)
-    of_cluster = partial(_dispatched_again, evidence, group, message, copies[0])
+    of_cluster = partial(_dispatched_again, evidence, group, message, copies)
     for copy, causes in explain_repeats(
         message, copies, group.name, group.deadlines, of_receiver, of_cluster
     ):
@@ -86,12 +86,17 @@ def _taken_back(evidence: Evidence, group: Group, earlier: Copy, copy: Copy) -> 
 
 
 def _dispatched_again(
-    evidence: Evidence, group: Group, message: Message, first: Copy, copy: Copy
+    evidence: Evidence, group: Group, message: Message, copies: Sequence[Copy], copy: Copy
 ) -> list[Cause]:
-    """A dispatcher saves its progress just after its write, which precedes the first arrival."""
+    """A dispatcher saves its progress just after its write, which precedes the first arrival.
+
+    A publisher's resend is dispatched as a new message, so each has a first arrival of its own.
+    """
     if message.qos == 2 or all(candidate.is_application for candidate in group.members):
         return []
     deadlines, causes = group.deadlines, []
+    earlier = takewhile(lambda other: other is not copy, copies)
+    *_, first = islice(earlier, len(message.sent_through))
     for failure in evidence.history.failed(message.sent_at, first.arrival.at + RECENT, (GATEWAY, KAFKA)):
         if failure.began_at <= copy.arrival.at <= deadlines.clock.after(failure.over_at, DUE):
             exposed = deadlines.exposed(failure.began_at - RECENT, failure.over_at)
@@ -103,7 +108,9 @@ def _dispatched_again(
 def _ending_with_members(
     evidence: Evidence, group: Group, message: Message, copies: Copies, dispatching: Clock
 ) -> Iterator[Cause]:
-    """The members that may have had a message when their sessions ended or their nodes went."""
+    """The members that may have been sent a message at QoS 2 when their sessions ended or their nodes went."""
+    if message.qos < 2:
+        return
     history, sent_at = evidence.history, message.sent_at
     later = (
         copies.get((message.topic, published.number))
@@ -121,16 +128,14 @@ def _ending_with_members(
         for candidate in group.members
         if candidate.ended_at < NEVER and candidate.connections[-1].opened_at <= until
     ]
-    for member in (member for member in ended if message.qos == 2 or not member.is_persistent):
+    for member in ended:
+        if not any(change.qos == 2 for change in member.changes):
+            continue
         connection = member.connections[-1]
         for failure in evidence.health.outages(sent_at, until, connection.node):
             if failure.reaches(connection.opened_at, connection.ended_at + RECENT):
-                exposed = group.deadlines.exposed(failure.began_at, failure.over_at)
-                yield Cause.of_failure(Excuse.MEMBER_LOST, failure, group.name, exposed)
-    for member in ended:
-        connection = member.connections[-1]
-        is_qos_2 = message.qos == 2 and any(change.qos == 2 for change in member.changes)
-        if is_qos_2 and connection.ended_at < until and sent_at < connection.closed_at + CLOSING:
+                yield Cause.of_failure(Excuse.MEMBER_LOST, failure, member.client, history.window(member))
+        if connection.ended_at < until and sent_at < connection.closed_at + CLOSING:
             yield Cause.of_end(
                 Excuse.MEMBER_LEFT, member, connection, history.window(member)
             )  # [MQTT-4.8.2-5]

@@ -8,17 +8,21 @@ import pytest
 from confluent_kafka import Message, Producer
 
 from coordinator.publishing.batch_publisher import BatchPublisher
+from coordinator.publishing.decision import PublishDecision
 from coordinator.publishing.delayed_publisher import DelayedPublisher, SpooledMessage
 from coordinator.publishing.delayed_quota import DelayedQuota
+from coordinator.publishing.hooked_retention import HookedRetention
+from coordinator.publishing.late_values import LateValues
+from coordinator.publishing.latest_values import stored_value
 from coordinator.retained.quota import RetainedQuota
-from coordinator.subscriptions.pending_routes import RoutesTooLargeError
 from sluicemq.contracts import delayed_record, publish_record, retained_record, session_event
+from sluicemq.contracts.hooked_record import INTENT
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.link.port import InboundMessage
 from sluicemq.contracts.link.publishing import DELAYED_QUOTA_EXCEEDED
 from sluicemq.contracts.ordering import DEFAULT_RULES, TopicPartitioner
 from sluicemq.contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS
-from sluicemq.contracts.retained_record import subscriptions_header
+from sluicemq.contracts.retained_record import Acceptance
 from sluicemq.contracts.retained_view import RetainedView
 from sluicemq.kafka_io.clients import new_transactional_producer
 from sluicemq.kafka_io.offsets import Offsets
@@ -31,7 +35,6 @@ from tests.nodes import Cluster
 pytestmark = pytest.mark.integration
 
 PARTITIONER = TopicPartitioner(DEFAULT_RULES, 3)
-READ = subscriptions_header({0: 3, 1: 4})
 ROUTES = publish_record.routes_header([])
 
 
@@ -42,18 +45,20 @@ def publication(topic, value=b"", *, retain=False, exchange=0):
 
 def batch_publisher(cluster, delayed_max=0):
     routes = SimpleNamespace(
-        of=lambda wanted: [
-            RoutesTooLargeError({0: 1}, {0: 0}) if asked[0] == "fleet" else ROUTES for asked in wanted
-        ],
-        subscriptions_read=READ,
+        of=lambda wanted, **_: [ROUTES for _ in wanted],
         version=(),
     )
-    context = SimpleNamespace(kafka=cluster.kafka, topics=cluster.topics, partitioner=PARTITIONER)
+    context = SimpleNamespace(
+        kafka=cluster.kafka, topics=cluster.topics, partitioner=PARTITIONER, partitions={}
+    )
+    retained = RetainedQuota(RetainedView(), 0, 0, Counters())
+    delaying = DelayedPublisher(PARTITIONER, DelayedQuota(delayed_max))
     return BatchPublisher(
         context,
         routes,
-        DelayedPublisher(PARTITIONER, DelayedQuota(delayed_max)),
-        RetainedQuota(RetainedView(), 0, 0, Counters()),
+        PublishDecision(delaying, HookedRetention(context, retained)),
+        retained,
+        LateValues(lambda topics, _: {topic: stored_value(retained.view, topic) for topic in topics}),
     )
 
 
@@ -97,11 +102,12 @@ def test_a_retained_record_has_the_offset_of_its_publish(cluster: Cluster, produ
             message.value(),
         )
         for message in records(cluster, topics.retained)
+        if message.key() != INTENT
     }
     assert retained.keys() == {b"a", b"c"}
     for key, (record, _) in retained.items():
         assert (record.partition, record.offset) == published[key]
-        assert record.subscriptions_read == (3, 4)
+        assert record.accepted > Acceptance()
         assert record.record.routes == ()
     assert retained[b"a"][1] == b"1"
     assert retained[b"c"][1] is None  # compaction forgets it
@@ -118,18 +124,13 @@ def test_the_exchanges_of_a_connection_share_one_event():
     assert session_event.decode_event(value) == session_event.ExchangesChanged("connection", (7, 3))
 
 
-def test_prepare_rejects_and_postpones_without_side_effects(cluster):
+def test_prepare_rejects_with_the_reason(cluster):
     publisher = batch_publisher(cluster, delayed_max=1)
-    messages = [publication(topic) for topic in ("$delayed/x/t", "$delayed/1/t", "$delayed/1/t", "fleet")]
-    invalid, accepted, excess, waiting, oversize = publisher.prepare(
-        [*messages, publication("t", bytes(2 << 20))]
-    )
+    messages = [publication(topic) for topic in ("$delayed/x/t", "$delayed/1/t", "$delayed/1/t")]
+    invalid, accepted, excess, oversize = publisher.prepare([*messages, publication("t", bytes(2 << 20))])
     assert "write $delayed/<seconds" in invalid.error
     assert "NETTY_MAX_PAYLOAD_SIZE" in oversize.error
-    assert (accepted.message, excess, waiting) == (messages[1], DELAYED_QUOTA_EXCEEDED, None)
-    assert publisher.prepare(messages)[1].message is messages[1]
-    publisher.write(SimpleNamespace(produce=lambda *_: None), [accepted])
-    assert publisher.prepare(messages)[1] == DELAYED_QUOTA_EXCEEDED
+    assert (accepted.message, excess) == (messages[1], DELAYED_QUOTA_EXCEEDED)
 
 
 def test_a_spooled_delay_has_begun_and_passes_the_quota():

@@ -5,15 +5,19 @@
 
 import asyncio
 import gc
+import signal
 from contextlib import asynccontextmanager
 
 import pytest
 
 from edge.gateway.matching import history
+from edge.gateway.subscriptions import history_room, transitions
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel, Subscribe, Subscription, Unsubscribe
 from edge.mqtt.properties import Properties
-from tests.live.device import V5, Device
+from edge.mqtt.reason_codes import ReasonCode
+from tests.edge.mqtt.test_reading import read_all
+from tests.live.device import V5, Device, device
 from tests.live.peers import Peer
 from tests.live.raw import raw_connection
 from tests.simulation.machine import identities
@@ -30,7 +34,7 @@ class SlowClient(Device):
         self._unacknowledged = []
 
     async def change(self, *changes):
-        """Send a packet for each filter and QoS at once, and wait for the answers. A QoS of None unsubscribes."""
+        """Send a packet for each filter and QoS at once, and return their reason codes. A QoS of None unsubscribes."""
         for number, (filter, qos) in enumerate(changes, 1):
             is_ending = qos is None
             self.raw.send(
@@ -38,9 +42,20 @@ class SlowClient(Device):
                 if is_ending
                 else Subscribe(number, (Subscription(filter, qos),))
             )
+        reasons = []
         for _ in changes:
             while isinstance(packet := await self.next(), Publish):
                 self._unacknowledged.append(packet)
+            reasons += packet.reason_codes
+        return reasons
+
+    async def read_qos_0(self):
+        """The number and QoS of each message that needs no acknowledgement, until nothing more comes."""
+        packets = []
+        while packet := await self._next_if_any():
+            packets.append(packet)
+        self._unacknowledged = [packet for packet in packets if packet.qos]
+        return [(int(packet.payload), 0) for packet in packets if not packet.qos]
 
     async def drain(self):
         """The number and QoS of each message, until nothing more comes."""
@@ -113,19 +128,137 @@ async def test_a_queue_keeps_its_qos_when_all_filters_change_to_0(
 
 
 @pytest.mark.parametrize("kind", PERSISTENT)
-async def test_a_queue_outlasts_more_changes_than_the_history_keeps(
+async def test_a_queue_is_sent_as_it_was_routed_after_hundreds_of_changes(connected, publish, client_id):
+    async with connected() as client:
+        await client.change((client_id, 1))
+        await publish([client_id] * 5, 2)
+        await client.change((client_id, 0))
+        await publish([client_id] * 5, 2, first=5)  # A router with its old table queues these too.
+        assert await client.read_qos_0() == [(number, 0) for number in range(5, 10)]
+        for number in range(230):
+            await client.change(("other", 1 + number % 2))
+    async with connected("gw2") as client:
+        assert await client.drain() == [(number, 1) for number in range(5)]
+
+
+@pytest.mark.parametrize("kind", PERSISTENT)
+async def test_changes_are_slowed_and_then_refused_until_the_queue_is_read(
     connected, publish, client_id, monkeypatch
 ):
-    monkeypatch.setattr(history, "_SPARE", 10)
+    monkeypatch.setattr(history_room, "_MAX_BYTES", 4_000)
+    for module in (history, history_room, transitions):
+        monkeypatch.setattr(module, "PUBLISH_MS", 2_000)
+    clock = asyncio.get_running_loop().time
     async with connected() as client:
-        await client.change((client_id, 2))
-        await publish([client_id] * 50, 2)
+        await client.change((client_id, 2), ("ending", 1), ("ending/#", 0))
+        await publish([client_id] * 5, 2)
         await client.change((client_id, 0))
-        for number in range(20):
-            await client.change(("other", number % 2))
-        assert await client.drain() == [(number, 2) for number in range(50)]
-        await publish([client_id], 2, first=50)
-        assert await client.drain() == [(50, 0)]
+        began_at = clock()
+        reasons = [(await client.change(("other", 1 + number % 2)))[0] for number in range(12)]
+        assert reasons[:2] == [1, 2]
+        assert ReasonCode.QUOTA_EXCEEDED in reasons[-2:]
+        assert clock() - began_at > 5
+        assert await client.change(("ending", None)) == [ReasonCode.IMPLEMENTATION_SPECIFIC_ERROR]
+        assert await client.change(("unrelated", 1), ("unrelated", None)) == [1, 0]
+
+        assert await client.drain() == [(number, 2) for number in range(5)]
+        await asyncio.sleep(2 * IN_TRANSIT)
+        began_at = clock()
+        assert await client.change(("ending", None), (client_id, 1)) == [0, 1]
+        assert clock() - began_at < 1
+
+
+@pytest.mark.parametrize("kind", PERSISTENT)
+async def test_a_client_that_reads_its_queue_is_never_refused(connected, publish, client_id, monkeypatch):
+    """Its last packet alone has more filters than the history can hold."""
+    monkeypatch.setattr(history_room, "_MAX_BYTES", 4_000)
+    for module in (history, history_room, transitions):
+        monkeypatch.setattr(module, "PUBLISH_MS", 20_000)
+    filters = [f"{client_id}/{number}" for number in range(40)]
+    async with connected() as client:
+        await client.change((f"{client_id}/#", 0), ("busy", 1))
+        await client.change(*((filter, 1) for filter in filters))
+        publishing = asyncio.create_task(publish(["busy"] * 20, 1))
+        for start, end in ((0, 1), (1, 10), (10, 40)):
+            client.raw.send(Unsubscribe(end, tuple(filters[start:end])))
+        reasons = await _reasons(client, len(filters))
+        await publishing
+    assert reasons == [ReasonCode.SUCCESS] * len(filters)
+
+
+async def _reasons(client, count):
+    """The reason codes of so many filters. Messages are acknowledged meanwhile."""
+    reasons = []
+    while len(reasons) < count:
+        [packet] = read_all([await client.raw.packet(seconds=120)], client.raw.version)
+        if isinstance(packet, Publish):
+            client.raw.send(PubAck(packet.packet_id))
+        else:
+            reasons += packet.reason_codes
+    return reasons
+
+
+@pytest.mark.parametrize("kind", ["device"])
+async def test_thousands_of_filters_change_in_seconds(connected, publish, client_id):
+    """The limits are the real ones."""
+    clock = asyncio.get_running_loop().time
+    filters = [f"{client_id}/{number}" for number in range(2_500)]
+    async with connected() as client:
+        client.raw.send(Subscribe(1, tuple(Subscription(filter, 1) for filter in ("busy", *filters))))
+        await _reasons(client, 1 + len(filters))
+        publishing = asyncio.create_task(publish(["busy"] * 20, 1))
+        began_at = clock()
+        for number, filter in enumerate(filters, 1):
+            client.raw.send(Subscribe(number, (Subscription(filter, 0),)))
+        assert not any(await _reasons(client, len(filters)))
+        assert clock() - began_at < 10
+        await publishing
+
+
+@pytest.mark.parametrize("kind", ["device"])
+async def test_filters_that_do_not_overlap_change_at_once(connected, client_id, monkeypatch):
+    monkeypatch.setattr(history_room, "_MAX_BYTES", 1)
+    levels = [(f"{client_id}/{number}/{qos}/#", qos) for number in range(30) for qos in (0, 1)]
+    async with connected() as client:
+        assert await client.change(*levels) == [qos for _, qos in levels]
+        for overlapping in (f"{client_id}/7/+/x/#", f"{client_id}/7/0/x/+", f"{client_id}/#"):
+            assert await client.change((overlapping, 1)) == [ReasonCode.QUOTA_EXCEEDED]
+        assert not any(await client.change(*((filter, None) for filter, _ in levels)))
+
+
+async def test_an_mqtt_3_client_is_disconnected_if_it_may_not_unsubscribe(stack, unique, monkeypatch):
+    client_id = unique("device")
+    async with device(stack.mqtt[0], client_id) as client:
+        await client.subscribe(f"{client_id}/#", 0)
+        await client.subscribe(client_id, 1)
+        monkeypatch.setattr(history_room, "_MAX_BYTES", 1)
+        client.raw.send(Unsubscribe(2, (client_id,)))
+        assert not await client.raw.packet()
+
+
+@pytest.mark.parametrize("kind", PERSISTENT)
+@pytest.mark.parametrize("is_lost", [True, False])
+async def test_what_came_at_qos_0_during_a_change_does_not_come_again(
+    stack, connected, publish, client_id, is_lost
+):
+    neighbour = await Peer.connect(stack.mqtt[0])  # Its route brings every message to that node.
+    await neighbour.subscribe(client_id)
+    async with connected(stack.mqtt[0].node) as client:
+        await client.change((client_id, 2))
+        await publish([client_id] * 3, 2)
+        stack.supervisor.signal("router", signal.SIGSTOP)
+        await publish([client_id] * 3, 2, first=3)
+        await client.change((client_id, 0))
+        stack.supervisor.signal("router", signal.SIGCONT)
+        received = await client.read_qos_0()
+        assert received
+        if is_lost:
+            node = stack.mqtt[0].node
+            await asyncio.to_thread(stack.wait_restarted, node, stack.kill(node), 60)
+    neighbour.client.drop()
+    async with connected("gw2") as client:
+        received += await client.drain()
+    assert sorted(number for number, _ in received) == list(range(6))
 
 
 @pytest.mark.parametrize("kind", [*PERSISTENT, "clean"])

@@ -9,10 +9,12 @@ from tests.simulation.planted import (
     backups,
     drops,
     hooks,
+    options,
     persistence,
     publishing,
     retained,
     sessions,
+    shares,
     subscriptions,
     tenants,
 )
@@ -22,8 +24,10 @@ PLANTED = {
     for subject in (
         publishing,
         subscriptions,
+        options,
         persistence,
         sessions,
+        shares,
         retained,
         drops,
         tenants,

@@ -126,7 +126,7 @@ class ApplicationFeed:
         self._requeuing: Requeuing | None = requeuing
         self._ahead.requeuing = requeuing
         requeuing.sent = self._sent_before
-        requeuing.uncertain_end = start.replay_end if start.sent is None else 0
+        requeuing.is_sent_unknown = start.sent is None
 
     @property
     def is_sent_partial(self) -> bool:
@@ -232,8 +232,14 @@ class ApplicationFeed:
 
     def progress(self, end: int = 0) -> int | None:
         """The offset that it has reached; None once the backlog and all before `end` are sent, or are being paced."""
-        offset = self._next_offset
-        return offset if offset < max(end, self._replay_end) and self._timer is None else None
+        return None if self.has_sent(end) or self._timer is not None else self._next_offset
+
+    def has_sent(self, end: int) -> bool:
+        """Whether the backlog and all messages before `end` are sent or dropped."""
+        return self._next_offset >= max(end, self._replay_end)
+
+    def refresh(self) -> None:
+        """It reads its topic itself, so it is always as current as it can be."""
 
     def pump(self) -> None:
         """Send what the window has room for, in order."""
@@ -258,6 +264,8 @@ class ApplicationFeed:
             else:
                 self._drop(message)
                 self._refund(message.offset)
+        if self._unsent and self._unsent[0].is_shared and self._timer is None:
+            self._sender.announcements.announce(self._unsent)
         if not self._ahead.is_suspended or (self._in_flight_bytes < IN_FLIGHT_BYTES and self._timer is None):
             self._ahead.pumped(self._sender, has_sent=len(self._unsent) < queued)
         self._sender.connection.changed()
@@ -280,6 +288,8 @@ class ApplicationFeed:
 
     def _may_send(self, message: Message) -> bool:
         if not self._sender.can_send(message.offset, message) or self._in_flight_bytes >= IN_FLIGHT_BYTES:
+            return False
+        if message.is_copy and not self._sender.copies.is_decided(self._unsent, self.pump):
             return False
         if self.reading.is_keeping and not self._can_requeue:
             return False
