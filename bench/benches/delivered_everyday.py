@@ -31,7 +31,7 @@ _WARM_UP: tuple[tuple[str, dict[str, int]], ...] = (
     ("persistent", {"rate": 1_000}),
     ("clean", {}),
     ("persistent", {"qos": 2, "rate": 200}),
-    ("persistent", {}),
+    ("shared", {}),
     ("clean", {}),
 )
 """A load without a rate saturates. Most do, because the JVMs compile only after many messages."""
@@ -107,6 +107,7 @@ def _cases() -> Iterator[tuple[str, _Load, Sequence[str]]]:
         yield f"{pattern}, saturated", _deliveries(pattern), ["rate"]
         for speed in (2_000, 200):
             yield f"{pattern} at {speed:,}/s", _deliveries(pattern, rate=speed), light
+    yield "shared, saturated", _deliveries("shared"), ["rate"]
     yield "shared at 200/s", _deliveries("shared", rate=200), light
     yield "QoS 2, saturated", _deliveries("persistent", qos=2), ["rate"]
     yield "QoS 2 at 200/s", _deliveries("persistent", qos=2, rate=200), light
