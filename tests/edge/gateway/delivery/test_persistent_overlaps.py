@@ -1,6 +1,7 @@
 """A persistent client with overlapping filters gets each message from the downlink or the log, never both."""
 
 from collections.abc import Sequence
+from itertools import product
 from typing import cast
 
 from hypothesis import given
@@ -84,8 +85,18 @@ async def test_overlapping_filters_give_one_copy_across_both_paths(
     for message, filter in downlink[behind:]:
         here.take(message, filter)
     came = [shown(packet) for packet in client.packets() if isinstance(packet, Publish)]
-    wanted = [(b"%d:%d" % message.place, by(held, "c", message)) for message in sent]
-    assert sorted(came) == sorted((payload, *terms) for payload, terms in wanted if terms is not None)
+    terms_of = {message: terms for message in sent if (terms := by(held, "c", message)) is not None}
+    queued_values = [message for message, (qos, *_) in terms_of.items() if message.retain and qos]
+    # The log can send a newer value before the downlink brings an older one at QoS 0, which is then left out.
+    outdated = {
+        message
+        for message, newer in product(sent, queued_values)
+        if message.retain and not message.qos and message.topic == newer.topic and message.place < newer.place
+    }
+    wanted = {message: (b"%d:%d" % message.place, *terms) for message, terms in terms_of.items()}
+    assert sorted(came) == [
+        copy for message, copy in wanted.items() if copy in came or message not in outdated
+    ]
     for in_log in (True, False):
         payloads = [payload for payload, qos, *_ in came if bool(qos) is in_log]
         assert payloads == sorted(payloads)
