@@ -14,6 +14,10 @@ from tests.simulation import reach
 from tests.simulation.known_faults import KNOWN_FAULTS
 from tests.simulation.machine import system
 from tests.simulation.planted import PLANTED
+from tests.simulation.planted.fault import MOST_SEEDS
+from tests.simulation.planted.search import Search
+from tests.simulation.results import Results
+from tests.simulation.rounds import run_in_rounds
 from tests.simulation.seed import prepare, results_of
 from tests.simulation.traits import seeds_with
 
@@ -46,6 +50,12 @@ def _parser():
         "--plant", choices=PLANTED, metavar="FAULT", help="break the product in this way; see planted/"
     )
     parser.add_argument(
+        "--find-planted",
+        type=Path,
+        metavar="FILE",
+        help="find every planted fault, or that of --plant, in --count seeds each; resumes from this file",
+    )
+    parser.add_argument(
         "--unreached", type=Path, metavar="FILE", help="list the nodes' lines that no seed ran"
     )
     parser.add_argument(
@@ -64,9 +74,13 @@ def main():
     for name in ("minutes", "count", "jobs"):
         if (value := getattr(given, name)) is not None and value <= 0:
             parser.error(f"--{name} must be above 0")
-    for file in filter(None, (given.log, given.unreached)):
+    for file in filter(None, (given.log, given.unreached, given.find_planted)):
         if not file.parent.is_dir():
             parser.error(f"the folder of {file} does not exist: create it")
+    if given.find_planted:
+        if given.seed is not None or given.minutes or given.needs or given.log or given.unreached:
+            parser.error("--find-planted chooses its own seeds: it takes only --plant, --count and --jobs")
+        return _find_planted(given)
     if given.seed is None:
         given.seed = int(system.real_time())
     if given.needs and not is_search:
@@ -145,6 +159,19 @@ def _search(given, around):
         f" in {totals['cpu']:.0f} CPU seconds: {f'FAILED {sorted(failed)}' if failed else 'no new failure'}"
     )
     return int(bool(failed))
+
+
+def _find_planted(given):
+    results = Results(given.find_planted)
+    names = [given.plant] if given.plant else PLANTED
+    searches = [Search(name, results, given.count or MOST_SEEDS) for name in names]
+    prepare()
+    run_in_rounds([search.attempts() for search in searches], results, given.jobs)
+    for search in searches:
+        _say(str(search))
+    found = sum(search.found_by is not None for search in searches)
+    _say(f"Seeds have found {found} of {len(searches)} planted faults.")
+    return int(found < len(searches))
 
 
 def _serve():

@@ -5,8 +5,10 @@ import pickle
 import select
 import signal
 import traceback
+from collections.abc import Callable
 from contextlib import nullcontext
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 import pyarrow as pa
 
@@ -19,6 +21,15 @@ from tests.simulation.scenario import scenario_of
 
 _CPU_SECONDS = 240
 """Many times what any seed needs. A thread that spins without waiting would otherwise never end."""
+
+
+class Attempt(NamedTuple):
+    seed: int
+    around: Callable = nullcontext
+    """Takes the seed, and returns the context in which it runs."""
+    change: str = ""
+    """The name of the mutant or the fault that this context plants."""
+    cpu_seconds: float = _CPU_SECONDS
 
 
 @dataclass
@@ -43,28 +54,45 @@ def prepare():
     number_instances()
 
 
-def results_of(seeds, jobs, *, log_file=None, around=lambda _seed: nullcontext()):
+def results_of(seeds, jobs, *, log_file=None, around=nullcontext):
     """Run so many seeds at a time, each inside the context that `around` makes. Yields them as they end."""
-    running, seeds = {}, iter(seeds)
+    for _, result in run_attempts((Attempt(seed, around) for seed in seeds), jobs, log_file):
+        yield result
+
+
+def run_attempts(attempts, jobs, log_file=None):
+    """Run so many at a time. Yields each with its result, as it ends."""
+    running, attempts = {}, iter(attempts)
     while True:
-        while len(running) < jobs and (seed := next(seeds, None)) is not None:
+        while len(running) < jobs and (attempt := next(attempts, None)) is not None:
             reading, writing = os.pipe()
             if (child := os.fork()) == 0:
-                _serve(writing, seed, log_file, around)
+                try:
+                    _serve(writing, attempt, log_file)
+                finally:  # It must never go on as a second parent.
+                    system.real_exit(1)
             os.close(writing)
-            running[reading] = child
+            running[reading] = child, attempt
         if not running:
             return
         for reading in select.select(list(running), [], [])[0]:
             with os.fdopen(reading, "rb") as pipe:
-                result = pickle.load(pipe)  # noqa: S301 - from our own fork
-            os.waitpid(running.pop(reading), 0)
-            yield result
+                answer = pipe.read()
+            child, attempt = running.pop(reading)
+            _, status = os.waitpid(child, 0)
+            yield attempt, _result_in(answer, attempt.seed, os.waitstatus_to_exitcode(status))
 
 
-def _serve(writing, seed, log_file, around):
-    scenario = scenario_of(seed)
-    result = Result(seed, str(scenario))
+def _result_in(answer, seed, exit_code):
+    if exit_code == 0:
+        return pickle.loads(answer)  # noqa: S301 - from our own fork
+    explanation = f"The seed's process has exited with {exit_code}, perhaps for lack of memory"
+    return Result(seed, str(scenario_of(seed)), explanation=explanation, is_new_failure=True)
+
+
+def _serve(writing, attempt, log_file):
+    scenario = scenario_of(attempt.seed)
+    result = Result(attempt.seed, str(scenario))
 
     def finish():
         result.cpu_seconds = system.cpu_seconds()
@@ -77,14 +105,13 @@ def _serve(writing, seed, log_file, around):
         finish()
 
     def give_up(_signal, frame):
-        fail(
-            f"The seed has used {_CPU_SECONDS} CPU seconds, and is at:\n{''.join(traceback.format_stack(frame))}"
-        )
+        stack = "".join(traceback.format_stack(frame))
+        fail(f"The seed has used {attempt.cpu_seconds:.0f} CPU seconds, and is at:\n{stack}")
 
     signal.signal(signal.SIGPROF, give_up)
-    signal.setitimer(signal.ITIMER_PROF, _CPU_SECONDS)
+    signal.setitimer(signal.ITIMER_PROF, attempt.cpu_seconds)
     try:
-        with around(seed):
+        with attempt.around(attempt.seed):
             run = run_scenario(scenario)
         _summarize(scenario, run, result)
         if log_file is not None:

@@ -41,6 +41,15 @@ def test_a_search_stops_at_a_failure_and_says_how_to_repeat_it(command):
     assert violation in again.stdout
 
 
+def test_the_search_for_a_planted_fault_resumes(command, tmp_path):
+    runs = []
+    for _ in range(2):
+        search = command("--find-planted", tmp_path / "results", "--plant", "publish-before-subscribe")
+        assert search.stdout.splitlines()[-1:] == ["Seeds have found 1 of 1 planted faults."], search.stderr
+        runs.append((tmp_path / "results").read_text())
+    assert runs[0] == runs[1]
+
+
 def test_a_search_without_a_failure_counts_its_seeds(command):
     search = command("--seed", 0, "--count", 2)
     assert search.returncode == 0, search.stdout + search.stderr
@@ -52,6 +61,7 @@ def test_a_search_without_a_failure_counts_its_seeds(command):
     [
         (("--minutes", 1, "--log", "unused"), "--log is for one seed"),
         (("--plant", "nothing"), "invalid choice: 'nothing'"),
+        (("--find-planted", "unused", "--seed", 1), "chooses its own seeds"),
         (("--minutes", 0), "--minutes must be above 0"),
         (("--count", 1, "--with", "wils"), "no seed has wils"),
     ],

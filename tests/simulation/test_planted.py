@@ -5,10 +5,10 @@ import itertools
 import pytest
 
 from tests.simulation.planted import PLANTED
+from tests.simulation.planted.fault import MOST_SEEDS
+from tests.simulation.traits import has_traits
 
 INVARIANTS = {*(f"I{number}" for number in range(1, 10)), "I15", "I19", "I23", "I29", "I30", "I31"}
-MOST_SEEDS = 100
-"""Several times what any fault has needed."""
 
 
 def test_every_invariant_has_a_planted_fault():
@@ -21,6 +21,12 @@ def test_every_fault_still_changes_the_product():
             assert edit.changed_code() != edit.target.__code__, name
 
 
+@pytest.mark.simulation
+def test_seeds_still_have_what_every_fault_needs():
+    for name, fault in PLANTED.items():
+        assert has_traits(next(fault.promising_seeds()), fault.needs), name
+
+
 @pytest.mark.long
 @pytest.mark.timeout(1_800)
 @pytest.mark.parametrize("name", PLANTED)
@@ -31,5 +37,5 @@ def test_a_seed_finds_it(name, simulate):
         is_violated = not fault.violates.isdisjoint(simulate(seed, name)["violated"])
         return is_violated and not simulate(seed)["is_new_failure"]
 
-    seeds = itertools.chain([fault.seed], itertools.islice(fault.promising_seeds(), MOST_SEEDS))
+    seeds = itertools.islice(fault.promising_seeds(), MOST_SEEDS)
     assert any(map(finds, seeds)), f"Add what the seeds lack to notice this: {fault.description}"

@@ -3,8 +3,9 @@
 import pytest
 
 from tests.simulation.known_faults import KNOWN_FAULTS
+from tests.simulation.results import IN_CI
 
-QUICK, IN_CI = 4, 200
+QUICK = 4
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,7 @@
 """Names for what a seed has, by which a search selects its seeds."""
 
 import itertools
+from functools import cache
 
 from sluicemq.formats.topics import parse_share
 from tests.chaos.plan import SubscriberPlan
@@ -23,12 +24,21 @@ def seeds_with(needs, first):
     """
     latest = first
     for seed in itertools.count(first):
-        traits = traits_of(scenario_of(seed))
-        if all(traits & alternatives for alternatives in needs):
+        if has_traits(seed, needs):
             latest = seed
             yield seed
         elif seed > latest + _SAMPLE:
             raise LookupError(f"no seed has {' and '.join(' or '.join(sorted(names)) for names in needs)}")
+
+
+def has_traits(seed, needs):
+    """Whether it has a trait of each set."""
+    return all(not alternatives.isdisjoint(_traits_of_seed(seed)) for alternatives in needs)
+
+
+@cache
+def _traits_of_seed(seed):
+    return tuple(traits_of(scenario_of(seed)))
 
 
 def traits_of(scenario):

@@ -11,9 +11,13 @@ from pathlib import Path
 
 from tests.simulation.mutation.mutants import BREAKS, Mutant, choose, conditions_in, modules_on_path
 from tests.simulation.mutation.outcomes import Outcomes
-from tests.simulation.mutation.results import Results
-from tests.simulation.seed import prepare, results_of
+from tests.simulation.results import Results
+from tests.simulation.rounds import run_in_rounds
+from tests.simulation.seed import Attempt, prepare, results_of
 from tests.simulation.traits import seeds_with
+
+_SLOWDOWN = 8
+"""A mutant that makes a seed need so many times its CPU time has made a loop spin."""
 
 
 def _parser():
@@ -70,7 +74,11 @@ def main():
     _describe_reach(conditions, recordings, in_detail=given.one_sided)
     chosen = choose(conditions, given.count, given.choice)
     mutants = [Mutant(mutant.condition, given.how or mutant.how) for mutant in chosen]
-    noticed = sum(_check(mutant, recordings, results, given) for mutant in mutants)
+    promising = {mutant: mutant.promising(recordings)[: given.tries] for mutant in mutants}
+    run_in_rounds([_attempts(mutant, promising[mutant], results) for mutant in mutants], results, given.jobs)
+    for mutant in mutants:
+        _say(_describe(mutant, promising[mutant], results))
+    noticed = sum(_noticing(mutant, results) is not None for mutant in mutants)
     _say(f"Seeds have noticed {noticed} of {len(mutants)} mutants.")
     return int(noticed < len(mutants) or bool(failed))
 
@@ -109,30 +117,31 @@ def _describe_reach(conditions, recordings, in_detail):
     _say(f"In {len(recordings)} seeds, {both:,} of {len(conditions):,} conditions were both true and false.")
 
 
-def _check(mutant, recordings, results, given):
-    """Try it until a seed notices, and say so. Returns whether one has."""
+def _attempts(mutant, promising, results):
+    """On the seeds of these recordings, until one notices."""
 
     @contextmanager
     def planted(_seed):
         mutant.plant()
         yield
 
-    def noticing():
-        return next((run for run in results.of(mutant.name).values() if run["failure"]), None)
+    for run in promising:
+        if run["seed"] not in results.of(mutant.name) and not _noticing(mutant, results):
+            yield Attempt(run["seed"], planted, mutant.name, _SLOWDOWN * run["cpu_seconds"])
 
-    digests = {run["seed"]: run["digest"] for run in mutant.promising(recordings)[: given.tries]}
-    untried = [seed for seed in digests if seed not in results.of(mutant.name)]
-    seeds = itertools.takewhile(lambda _seed: not noticing(), untried)
-    for result in results_of(seeds, given.jobs, around=planted):
-        results.add(result, mutant.name)
+
+def _noticing(mutant, results):
+    return next((run for run in results.of(mutant.name).values() if run["failure"]), None)
+
+
+def _describe(mutant, promising, results):
     title = f"{mutant.name} (line {mutant.condition.line})"
-    if run := noticing():
-        _say(f"noticed    {title}\n    Seed {run['seed']}: {run['failure']}")
-    elif digests:
-        changed = [seed for seed in digests if results.of(mutant.name)[seed]["digest"] != digests[seed]]
-        _say(
-            f"UNNOTICED  {title}\n    Seeds {list(digests)} pass. It changes the history of {changed or 'none'}."
-        )
-    else:
-        _say(f"UNREACHED  {title}\n    It would change a value in none of the recorded seeds.")
-    return run is not None
+    if run := _noticing(mutant, results):
+        return f"noticed    {title}\n    Seed {run['seed']}: {run['failure']}"
+    if not promising:
+        return f"UNREACHED  {title}\n    It would change a value in none of the recorded seeds."
+    digests = {run["seed"]: run["digest"] for run in promising}
+    changed = [seed for seed in digests if results.of(mutant.name)[seed]["digest"] != digests[seed]]
+    return (
+        f"UNNOTICED  {title}\n    Seeds {list(digests)} pass. It changes the history of {changed or 'none'}."
+    )

@@ -10,7 +10,7 @@ import pytest
 from tests.simulation.mutation.conditions import conditions_of
 from tests.simulation.mutation.mutants import Mutant, choose
 from tests.simulation.mutation.outcomes import ENOUGH, Outcomes
-from tests.simulation.mutation.results import Results
+from tests.simulation.results import Results
 
 SOURCE = """
 from functools import cache
@@ -116,7 +116,7 @@ def test_a_change_of_the_source_keeps_only_the_noticed_mutants(tmp_path, monkeyp
     file = tmp_path / "results"
     for mutant, failure in (("", ""), ("unnoticed", ""), ("noticed", "VIOLATED")):
         run = SimpleNamespace(
-            seed=7, explanation=failure, is_new_failure=bool(failure), digest="", cpu_seconds=1
+            seed=7, explanation=failure, is_new_failure=bool(failure), violated=[], digest="", cpu_seconds=1
         )
         Results(file).add(run, mutant)
 

@@ -7,7 +7,10 @@ from dataclasses import dataclass
 from types import CodeType
 
 from tests.chaos.verdict import Guarantee
-from tests.simulation.traits import seeds_with
+from tests.simulation.traits import has_traits, seeds_with
+
+MOST_SEEDS = 100
+"""Several times what any fault has needed."""
 
 
 @dataclass(frozen=True)
@@ -60,12 +63,17 @@ class PlantedFault:
     needs: Sequence[Set[str]] = ()
     """A seed can find it if it has a trait of each set (`traits.py`)."""
     seed: int
-    """One that has found it, although a later change can make it pass."""
+    """One that has found it. A later change can give it other traits, or make it pass."""
 
     def plant(self):
         for edit in self.edits:
             edit.apply()
 
     def promising_seeds(self):
-        """All that have what it needs, without end."""
-        return seeds_with(self.needs, first=1)
+        """Those that have what it needs, without end. Tenants double a seed's cost, so only a need brings them."""
+        if has_traits(self.seed, self.needs):
+            yield self.seed
+        needs_tenants = any("tenants" in alternatives for alternatives in self.needs)
+        for seed in seeds_with(self.needs, first=1):
+            if seed != self.seed and (needs_tenants or not has_traits(seed, [{"tenants"}])):
+                yield seed

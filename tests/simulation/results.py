@@ -1,9 +1,11 @@
-"""The file that lets a check be resumed. Each line is the JSON of one seed's run, with or without a mutant."""
+"""The file that lets a search resume. Each line is the JSON of one seed's run, with or without a planted change."""
 
 import hashlib
 import json
 from pathlib import Path
 
+IN_CI = 200
+"""CI requires that the seeds below this pass."""
 _SOURCES = ("admin", "coordinator", "edge", "sinks", "sluicemq", "tests/chaos", "tests/simulation")
 
 
@@ -25,6 +27,7 @@ class Results:
             "seed": result.seed,
             "mutant": mutant,
             "failure": result.explanation.partition("\n")[0] if result.is_new_failure else "",
+            "violated": result.violated,
             "digest": result.digest,
             "cpu_seconds": result.cpu_seconds,
             "outcomes": outcomes,
