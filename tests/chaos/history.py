@@ -4,6 +4,7 @@ Times are seconds since the run began, on the clients' one clock.
 """
 
 import math
+import sys
 from collections.abc import Container
 from dataclasses import dataclass, field
 
@@ -55,11 +56,13 @@ class Node:
 class Limits:
     """The cluster's limits for one client, in messages. The defaults are the broker's."""
 
-    stored: int = 10_000
+    stored: int = sys.maxsize
     """The sink's `--limit`: the queue of an offline DEVICE, or of a share group without a connected member."""
     in_flight: int = 1_000
     queued: int = 10_000
     """Behind the in-flight window, in a node's memory."""
+    has_few_packet_ids: bool = False
+    """Whether they recur within a run, as only a seed can make them."""
 
 
 @dataclass(frozen=True)
@@ -266,6 +269,8 @@ class Failure:
     ended_at: float = NEVER
     follows_outage: bool = False
     """Whether a node has only been late in finding Kafka again. Then only a takeover may end its sessions (I8)."""
+    is_transactional: bool = False
+    """Whether a store has neither kept half of a write nor lost a whole one, as Redis can."""
 
     @property
     def over_at(self) -> float:
@@ -319,6 +324,8 @@ class Backup:
     """What the persistent clients, and a new subscriber to the retained topics, found in the restored cluster."""
     is_exact: bool = False
     """Whether the command has said so, because no node was running."""
+    unforwarded: list[str] = field(default_factory=list)
+    """The edges whose messages the command has said that it does not save."""
 
 
 @dataclass

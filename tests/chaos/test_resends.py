@@ -41,9 +41,12 @@ def test_a_failure_after_the_next_new_message_hides_nothing(at, violations):
     assert len(traffic.violations()) == violations
 
 
-@pytest.mark.parametrize(("forgotten", "at", "violations"), [(198, 290, 0), (198, 300, 1), (197, 290, 1)])
-def test_a_node_may_wait_a_minute_only_while_the_latest_puback_is_missing(forgotten, at, violations):
-    traffic = Traffic()
+@pytest.mark.parametrize(
+    ("forgotten", "at", "ids_recur", "violations"),
+    [(198, 290, True, 0), (198, 300, True, 1), (197, 290, True, 1), (198, 290, False, 1)],
+)
+def test_a_node_may_wait_a_minute_only_for_the_latest_packet_id(forgotten, at, ids_recur, violations):
+    traffic = Traffic(has_few_packet_ids=ids_recur)
     client = traffic.client().receive(range(forgotten)).receive([forgotten], is_forgotten=True)
     client.receive(range(forgotten + 1, 199)).receive([199], at=at)
     assert len(traffic.violations()) == violations

@@ -122,8 +122,10 @@ class Backups:
         timeline.record(f"The backup of {began_at:.1f} s is saved, exact={manifest.is_exact:d}: {said}")
         if saving.UNTAKEN_HOOKED in said:  # It tells the operator to take another.
             return
+        unforwarded = [edge for edge in self._stage.cluster.edges if f"edge {edge} has messages" in str(said)]
         for context in self._contexts:
-            backup = Backup(began_at, timeline.now(), contents.restored(context), manifest.is_exact)
+            restored = contents.restored(context)
+            backup = Backup(began_at, timeline.now(), restored, manifest.is_exact, unforwarded)
             context.history.backups.append(backup)
 
     async def _run_command(self, path, notify):

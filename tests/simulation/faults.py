@@ -354,7 +354,8 @@ async def kafka_outage(stage):
 @fault(weight=3.0)
 async def store_outage(stage):
     is_crash = stage.random.random() < 0.5
-    async with stage.failing(STORE, "store", "is down" if is_crash else "is frozen"):
+    async with stage.failing(STORE, "store", "is down" if is_crash else "is frozen") as outage:
+        outage.is_transactional = True
         store.server.is_down, store.server.is_frozen = is_crash, not is_crash
         await stage.hold()
         store.server.recover()

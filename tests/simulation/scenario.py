@@ -85,11 +85,9 @@ def scenario_of(seed):
     features = _some(FEATURES, random("features").choice((1, 2, 2, 3, 3)), random)
     queues = _limits(random("limits"))
     layout = _layout(random("layout"), features, queues)
-    if queues.stored == Limits().stored or random("a cache").random() < _CACHE_SHARE:
+    if queues.stored == Layout.cached or random("a cache").random() < _CACHE_SHARE:
         layout.stored_limit, layout.cached = None, queues.stored
-        queues = replace(
-            queues, stored=Limits().stored
-        )  # No seed has so many, so the verdict excuses no loss.
+        queues = replace(queues, stored=Limits().stored)
     possible = [name for name, fault in FAULTS.items() if fault.is_possible(layout)]
     weights = [FAULTS[name].weight for name in possible]
     faults = random("faults").choices(possible, weights, k=random("fault count").choice((0, 1, 1, 2, 2, 3)))
@@ -109,6 +107,7 @@ def scenario_of(seed):
     if random("identifiers").random() < _IDENTIFIERS_SHARE:
         plans = [replace(plan, has_identifiers=plan.version is V5) for plan in plans]
     tiny, speed = limits.choose(random("tiny"), features), _speed(random("speed"))
+    queues = replace(queues, has_few_packet_ids="wrapping_ids" in limits.traits_of(tiny))
     tenants = TENANTS if random("tenants").random() < _TENANTS_SHARE else ()
     has_logins = random("logins").random() < _LOGINS_SHARE
     return Scenario(
@@ -132,9 +131,9 @@ def _some(names, count, random):
 
 def _limits(random):
     if random.random() < 0.3:
-        return Limits()
+        return Limits(stored=Layout.cached)
     in_flight = random.choice((5, 10, 1_000))
-    return Limits(random.choice((8, 20, 20, 10_000)), in_flight, random.choice((20, 50, 10_000)))
+    return Limits(random.choice((8, 20, 20, Layout.cached)), in_flight, random.choice((20, 50, 10_000)))
 
 
 def _layout(random, features, queues):

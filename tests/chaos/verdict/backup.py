@@ -66,7 +66,7 @@ def _check_queue(evidence: Evidence, backups: Sequence[Backup], queue: Queue) ->
                 description = (
                     f"{message.described} is missing for {name} in the backup of {backup.began_at:.1f} s"
                 )
-                causes = _at_edge(evidence, message, backup.began_at, name)
+                causes = _at_edge(evidence, message, backup, name)
                 yield case.violated(description, NEVER).unless(*causes)
         if backup.is_exact:
             yield from _check_exactly_once(backup, name, original, restored)
@@ -115,22 +115,23 @@ def _check_values(evidence: Evidence, backup: Backup) -> Iterator[Case]:
         if values and number >= values[-1].number:
             yield case
         for value in (later_value for later_value in values if later_value.number > number):
-            causes = _at_edge(evidence, value, began_at, topic)
+            causes = _at_edge(evidence, value, backup, topic)
             if number >= 0:
                 causes += replacing(evidence.health, messages[number], value, f"{value} in the backup", 1)
             yield case.violated(f"the retained value {value.described} is missing", NEVER).unless(*causes)
 
 
-def _at_edge(evidence: Evidence, message: Message, at: float, whom: str) -> list[Cause]:
-    """The cause, if a message can still have been in an edge's spool or uplink when the backup began."""
-    edge, health = message.sent_through[-1], evidence.health
+def _at_edge(evidence: Evidence, message: Message, backup: Backup, whom: str) -> list[Cause]:
+    """The cause, if a message can still have been in a spool. The command waits for an uplink, or warns of it."""
+    edge, health, at = message.sent_through[-1], evidence.health, backup.began_at
 
     def is_there(message: Message) -> bool:
         if message.sent_through[-1] != edge or not message.acknowledged_at < at < message.delivered_at:
             return False
         return at < health.cluster.after(health.ready_at(message) - message.delay, IN_TRANSIT)
 
-    if not (evidence.history.nodes[edge].is_edge and is_there(message)):
+    is_out_of_reach = bool(evidence.history.nodes[edge].spools) or edge in backup.unforwarded
+    if not (is_out_of_reach and is_there(message)):
         return []
     bound = sum(is_there(message) for messages in evidence.history.published.values() for message in messages)
     return [Cause(Excuse.AT_EDGE, f"the backup's start at {edge}, for {whom}", at, bound)]

@@ -28,6 +28,8 @@ class Loss(NamedTuple):
     event: str
     at: float
     size: int
+    node: str = ""
+    """The one that counts it, if clients can tell."""
 
 
 def check_drops(evidence: Evidence, excused: Mapping[Cause, int]) -> Iterator[Case]:
@@ -52,10 +54,8 @@ def _check_either_count(evidence: Evidence, excused: Mapping[Cause, int]) -> Ite
     if not _ambiguous(excused):
         return
     losses = _losses(excused, Excuse.LIMIT, Excuse.MEMBER_LEFT, Excuse.LEFT_OR_LIMIT)
-    inexact = [
-        Cause.of_failure(Excuse.MISCOUNTED, failure, "either count", evidence.history.limits.stored)
-        for failure in evidence.history.failed(0, NEVER, (STORE, GATEWAY, EDGE))
-    ]
+    of_members = _losses(excused, Excuse.MEMBER_LEFT, Excuse.LEFT_OR_LIMIT)
+    inexact = [*_miscounted(evidence, "either count"), *_unreported(evidence, "either count", of_members)]
 
     def read(counts: DropCounts) -> int:
         return counts.store + counts.counters.get("shared_dropped_sent", 0)
@@ -63,29 +63,47 @@ def _check_either_count(evidence: Evidence, excused: Mapping[Cause, int]) -> Ite
     yield from _check_counted(evidence, Case(Guarantee.DROPS, "either count"), read, losses, inexact)
 
 
-def _check_store(evidence: Evidence, excused: Mapping[Cause, int]) -> Iterator[Case]:
-    history, clock = evidence.history, evidence.health.cluster
+def _overflowed(evidence: Evidence) -> list[Queue]:
     queues = [subscriber.queue for subscriber in evidence.subscribers if not subscriber.is_member]
     queues += [group.queue for group in evidence.groups]
+    return [queue for queue in queues if queue.overflows]
+
+
+def _miscounted(evidence: Evidence, count: str) -> list[Cause]:
+    """A lost gateway takes acknowledgements with it or repeats them, and Redis can keep half of a write."""
+    history, clock = evidence.history, evidence.health.cluster
+    absences = [overflow.absence for queue in _overflowed(evidence) for overflow in queue.overflows]
+    return [
+        Cause.of_failure(Excuse.MISCOUNTED, failure, count, history.limits.stored)
+        for failure in history.failed(0, NEVER, (STORE, GATEWAY))
+        if not failure.is_transactional
+        and any(failure.reaches(start, clock.after(end, _SETTLING)) for start, end in absences)
+    ]
+
+
+def _unreported(evidence: Evidence, count: str, losses: Sequence[Loss]) -> list[Cause]:
+    """Nobody else knows what a node has counted since its last report."""
+    return [
+        Cause.of_failure(Excuse.UNREPORTED, failure, f"{count} and {loss.event}", loss.size)
+        for loss in losses
+        for failure in evidence.history.failed(
+            loss.at, loss.at + _UNREPORTED, () if loss.node else (GATEWAY, EDGE), loss.node
+        )
+    ]
+
+
+def _check_store(evidence: Evidence, excused: Mapping[Cause, int]) -> Iterator[Case]:
+    history, clock = evidence.history, evidence.health.cluster
     losses: list[Loss] = []
     surplus: list[Cause] = []
-    inexact: list[Cause] = []
-    for queue in (candidate for candidate in queues if candidate.overflows):
+    for queue in _overflowed(evidence):
         lost = [
             Loss(overflow.cause.event, overflow.cause.at, excused.get(overflow.cause, 0))
             for overflow in queue.overflows
         ]
         losses += lost
         surplus += _surplus(evidence, queue, sum(loss.size for loss in lost))
-        periods = [
-            (overflow.absence.start, clock.after(overflow.absence.end, _SETTLING))
-            for overflow in queue.overflows
-        ]
-        inexact += [
-            Cause.of_failure(Excuse.MISCOUNTED, failure, "the store's count", history.limits.stored)
-            for failure in history.failed(0, NEVER, (STORE, GATEWAY))
-            if any(failure.reaches(*period) for period in periods)
-        ]
+    inexact = _miscounted(evidence, "the store's count")
     case, read = Case(Guarantee.DROPS, "store"), attrgetter("store")
     yield from _check_counted(evidence, case, read, losses, inexact)
     most = sum(loss.size for loss in losses) + _ambiguous(excused)
@@ -129,6 +147,7 @@ def _check_clean_sessions(evidence: Evidence) -> Iterator[Case]:
                 f"the overflow of {subscriber.client} at {subscriber.ended_at:.1f} s",
                 subscriber.ended_at,
                 size,
+                subscriber.connections[0].node,
             )
             for subscriber in overflowed
         ]
@@ -208,13 +227,8 @@ def _check_counter(
     def read(counts: DropCounts) -> int:
         return counts.counters.get(counter, 0)
 
-    unreported = [
-        Cause.of_failure(Excuse.MISCOUNTED, failure, f"{counter} and {loss.event}", loss.size)
-        for loss in losses
-        for failure in evidence.history.failed(loss.at, loss.at + _UNREPORTED, (GATEWAY, EDGE))
-    ]
     case = Case(Guarantee.DROPS, counter)
-    yield from _check_counted(evidence, case, read, losses, unreported)
+    yield from _check_counted(evidence, case, read, losses, _unreported(evidence, counter, losses))
     yield from _check_not_more(evidence, case, read, most, surplus)
 
 

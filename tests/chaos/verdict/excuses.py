@@ -40,10 +40,11 @@ class Excuse(StrEnum):
     OFFLINE_EDGE = "connected to an offline edge"
     NO_CONNACK = "CONNECT without a CONNACK"
     UNNOTICED = "closed before the client noticed"
-    AT_EDGE = "still at an edge"
+    AT_EDGE = "still in a spool at a backup"
     COUNTED_UNACKNOWLEDGED = "counted, received but not acknowledged"
     COUNTED_NOT_OWED = "counted, queued but not owed"
-    MISCOUNTED = "miscounted in a failure"
+    UNREPORTED = "counted by a node that then failed"
+    MISCOUNTED = "miscounted by the store in a failure"
 
 
 class Cause(NamedTuple):

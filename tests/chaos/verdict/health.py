@@ -47,7 +47,7 @@ def _periods(failures: Iterable[Failure], aftermath: float = AFTERMATH) -> list[
 
 
 def _withholding(session: Session) -> Iterator[Period]:
-    """When a client had not acknowledged its latest message. Its node cannot tell that from a slow client."""
+    """When the next message can need the packet id of the latest, whose PUBACK a slow client could still send."""
     for arrival, following in zip_longest(session.arrivals, session.arrivals[1:]):
         if arrival.is_forgotten:
             next_at = following.at if following else NEVER
@@ -120,7 +120,9 @@ class Health:
     def of(self, session: Session) -> Clock:
         """A receiver's clock. That of a slow client also stops for each message that it is busy with."""
         if id(session) not in self._clocks:
-            own = (*self.absences(session), *busy(session), *_withholding(session))
+            own = [*self.absences(session), *busy(session)]
+            if self._history.limits.has_few_packet_ids:
+                own += _withholding(session)
             self._clocks[id(session)] = Clock([*self.cluster.stops, *own])
         return self._clocks[id(session)]
 

@@ -74,7 +74,8 @@ def _on_the_wire(
     causes = []
     for failure in evidence.history.failures:
         since = failure.began_at - _WRITTEN
-        if failure.component == node and since < late.sent_at <= failure.began_at:
+        is_passed_meanwhile = all(later.sent_at <= failure.over_at for later in overtaking)
+        if failure.component == node and since < late.sent_at <= failure.began_at and is_passed_meanwhile:
             bound = sum(since < message.sent_at <= failure.began_at for message in messages)
             causes.append(Cause.of_failure(Excuse.ON_THE_WIRE, failure, f"{late.topic} at {client}", bound))
     return causes
