@@ -33,6 +33,7 @@ log = logging.getLogger(__name__)
 _BATCH_MESSAGES = 500  # messages per transaction
 _BATCH_BYTES = 8 << 20  # they are in memory meanwhile
 _IDLE = 0.5  # seconds that a poll may wait; only stopping depends on it
+_SEARCH_MS = 500  # between looks at a search of the retained log
 
 
 class DelayedPartition:
@@ -46,6 +47,7 @@ class DelayedPartition:
         """The keys in `timers` whose cancellation has been requested."""
         self.next_offset = takeover.ends[topic]
         """All records before it are in `timers`."""
+        self.paused_until_ms = 0
         # Batch by batch, because the waiting payloads need not fit into memory.
         for records in takeover.reader.batches(topic, self.number, 0, self.next_offset):
             for message in last_per_key([records]):
@@ -106,7 +108,9 @@ class Scheduler(GroupRole[DelayedPartition]):
 
     @override
     def idle_seconds(self, states: Collection[DelayedPartition]) -> float:
-        due = [at for state in states if (at := state.timers.next_due_ms) is not None]
+        due = [
+            max(at, state.paused_until_ms) for state in states if (at := state.timers.next_due_ms) is not None
+        ]
         return min(max(min(due) - epoch_ms(), 0) / 1_000, _IDLE) if due else _IDLE
 
     @override
@@ -117,6 +121,8 @@ class Scheduler(GroupRole[DelayedPartition]):
             while partition.to_cancel:  # all of them, before any can be published
                 cancelled = list(islice(partition.to_cancel, _BATCH_MESSAGES))
                 self._finish(batch, partition, cancelled, [delayed_record.CANCELLED], [])
+            if epoch_ms() < partition.paused_until_ms:
+                continue
             if due := partition.timers.take_due(epoch_ms(), _BATCH_MESSAGES, _BATCH_BYTES):
                 batch.changed.add(number)
                 self._publish(batch, partition, due)
@@ -125,8 +131,16 @@ class Scheduler(GroupRole[DelayedPartition]):
         self, batch: GroupBatch[DelayedPartition], partition: DelayedPartition, due: list[tuple[bytes, int]]
     ) -> None:
         records = self._reader.at(self._topics.delayed, partition.number, [offset for _, offset in due])
+        for key, offset in due:
+            if offset not in records:
+                partition.remove(key)
         now_ms = epoch_ms()
         found = {key: self._message(records[offset], now_ms) for key, offset in due if offset in records}
+        if self._publisher.undecided(found.values()):  # all of them wait, which keeps their order
+            partition.paused_until_ms = now_ms + _SEARCH_MS
+            for record in records.values():
+                partition.take(record)
+            return
         ready: list[Prepared] = []
         for key, outcome in zip(found, self._publisher.prepare(list(found.values())), strict=True):
             if isinstance(outcome, Result):
@@ -134,9 +148,6 @@ class Scheduler(GroupRole[DelayedPartition]):
             else:
                 ready.append(outcome)
         self._finish(batch, partition, list(found), [], ready)
-        for key, offset in due:
-            if offset not in records:
-                partition.remove(key)
         self._counters.delayed_published += len(ready)
 
     def _finish(

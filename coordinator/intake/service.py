@@ -113,6 +113,7 @@ class Intake(GroupRole[IntakePartition]):
             uplinks = self._sweep(batch.states)
         records = self._reader.poll(_IDLE if batch.states else 0)
         self._count_gaps(records)
+        self._hold_for_searches(records)
         active = [source for source in records if isinstance(source, Uplink)]
         now = time.monotonic()
         silent = [uplink for uplink in uplinks or () if uplink not in records and uplink.paused_until <= now]
@@ -173,6 +174,19 @@ class Intake(GroupRole[IntakePartition]):
                 deleted = deleted_unread(self._offsets, source.topic, source.partition, source.next_offset)
                 source.next_offset += deleted
                 self._context.counters.count_deleted(deleted)
+
+    def _hold_for_searches(self, records: dict[Source, list[Entry]]) -> None:
+        """A source waits while a worker finds out whether its late messages' topics have been deleted (I27)."""
+        retained = [
+            (source, content)
+            for source, entries in records.items()
+            for _, _, content in entries
+            if isinstance(content, InboundMessage) and content.retain
+        ]
+        undecided = self._publisher.undecided(message for _, message in retained)
+        for source in {source for source, message in retained if message.topic in undecided}:
+            del records[source]
+            self._reader.pause(source, _RETRY)
 
     def _hold_at_pauses(
         self, records: Mapping[Source, list[Entry]], decided: Mapping[Source, Effects]

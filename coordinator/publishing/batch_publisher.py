@@ -19,12 +19,13 @@ from coordinator.publishing.records import HookedMessage, Prepared, PublishRecor
 from coordinator.retained.quota import RetainedQuota
 from coordinator.subscriptions.route_headers import RouteHeaders
 from sluicemq.contracts import retained_record, session_event
-from sluicemq.contracts.hooked_record import INTENT, PASSED_PREFIX, Notice
+from sluicemq.contracts.hooked_record import AWAITED_PAYLOAD, INTENT, PASSED_PREFIX, Notice
 from sluicemq.contracts.link.port import InboundMessage, Result
 from sluicemq.contracts.partitioner import partition_of
 from sluicemq.contracts.record_sizes import ENVELOPE_BYTES, packet_limit
 from sluicemq.contracts.retained_record import Acceptance, RetainedRecord
 from sluicemq.contracts.session_event import ExchangesChanged
+from sluicemq.formats.headers import Headers
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 from sluicemq.kafka_config.errors import KafkaNotReadyError
 from sluicemq.kafka_io import KafkaError, Message
@@ -52,6 +53,7 @@ class BatchPublisher:
         late: LateValues,
     ) -> None:
         self.hooks = decision.retention
+        self.undecided = late.undecided
         self._kafka = context.kafka
         self._topics = context.topics
         self._partitions = context.partitions
@@ -93,7 +95,7 @@ class BatchPublisher:
         """Add notices, and the result of `hooks.records_of`, to an open transaction."""
         for record in records:
             if isinstance(record, Notice):
-                self._notify(transaction, record, None)
+                self._notify(transaction, record, [], None)
                 continue
             headers = retained_record.encode_headers(record)
             transaction.produce(
@@ -134,7 +136,8 @@ class BatchPublisher:
             report = partial(delivered, index) if delivered else None
             # A deletion reveals nothing, and must work even if a transformation drops empty payloads.
             if index in left_to_hooks and message.payload:
-                self._notify(transaction, Notice(message.topic, *position), report)
+                awaited = retained_headers([*message.headers, (AWAITED_PAYLOAD, message.payload)], accepted)
+                self._notify(transaction, Notice(message.topic, *position), awaited, report)
             else:
                 self._retain(transaction, message, accepted, position, report)
 
@@ -169,10 +172,12 @@ class BatchPublisher:
         value = message.payload if message.payload and message.retain else None
         transaction.produce(self._topics.retained, value, message.topic.encode(), headers, on_delivery=report)
 
-    def _notify(self, transaction: Transaction, notice: Notice, report: OnDelivery | None) -> None:
+    def _notify(
+        self, transaction: Transaction, notice: Notice, awaited: Headers, report: OnDelivery | None
+    ) -> None:
         key, headers = notice.encode()
         partition = partition_of(notice.topic.encode(), self._partitions[self._topics.retained])
-        transaction.produce(self._topics.retained, None, key, headers, partition, report)
+        transaction.produce(self._topics.retained, None, key, [*awaited, *headers], partition, report)
 
     def _produce(
         self,

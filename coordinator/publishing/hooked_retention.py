@@ -27,7 +27,7 @@ class HookedRetention:
     def admit(self, message: InboundMessage, *, can_wait: bool = False) -> bool:
         """As `RetainedQuota.admit`. A transformed value counts together with its original."""
         stamp = message.stamp if isinstance(message, HookedMessage) else None
-        return self._quota.admit(message, can_wait=can_wait, original_bytes=stamp.size if stamp else 0)
+        return self._quota.admit(message, can_wait=can_wait, stamp=stamp)
 
     def replaces_value(self, message: InboundMessage) -> bool:
         """For an admitted message. If the quota has cleared its RETAIN, its topic's value is outdated all the same."""

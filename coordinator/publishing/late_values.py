@@ -6,22 +6,20 @@ is written. It is still delivered, as it was acknowledged, and "locked" is repea
 who keeps the last message of a topic is left with the same value as the store.
 """
 
-import logging
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from copy import copy
 from dataclasses import replace
 
 from coordinator.publishing.latest_values import Value
 from coordinator.publishing.records import HookedMessage, Prepared
+from coordinator.publishing.value_searches import Since
 from coordinator.retained.quota import clear_retain
 from sluicemq.contracts import publish_record
 from sluicemq.contracts.hooked_record import PUBLISH, HookedRecord
 from sluicemq.contracts.link.port import InboundMessage
-from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.retained_record import Acceptance, RetainedRecord
 from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.errors import RecordError
-
-log = logging.getLogger(__name__)
 
 _SKEW_MS = 1_000  # the nodes' clocks differ by less; between closer messages, the order of arrival decides
 
@@ -29,29 +27,34 @@ _SKEW_MS = 1_000  # the nodes' clocks differ by less; between closer messages, t
 class LateValues:
     """For one thread."""
 
-    def __init__(self, latest: Callable[[Collection[str], int], dict[str, Value]]) -> None:
-        """`latest` is `LatestValues.of`."""
+    def __init__(
+        self, latest: Callable[[Since], dict[str, Value]], search_ahead: Callable[[Since], set[str]]
+    ) -> None:
+        """They are `LatestValues.of` and `ValueSearches.ahead`."""
         self._latest = latest
+        self._search_ahead = search_ahead
+
+    def undecided(self, messages: Iterable[InboundMessage]) -> set[str]:
+        """The topics for which `sort_out` would search the log. A shared loop asks again later for their messages."""
+        return self._search_ahead(
+            _doubtful((message.topic, message.accepted) for message in messages if message.accepted)
+        )
 
     def sort_out(self, batch: Sequence[Prepared]) -> Sequence[Prepared]:
         """The same messages, the late ones without RETAIN, and then the repeats. Call it before writing any."""
-        prompt_ms = epoch_ms() - _SKEW_MS
-        doubtful = {
-            publish.message.topic: publish.accepted.at_ms
-            for publish in reversed(batch)  # each topic's first
-            if publish.accepted and publish.accepted.at_ms < prompt_ms
-        }
+        doubtful = _doubtful(
+            (publish.message.topic, publish.accepted) for publish in batch if publish.accepted
+        )
         if not doubtful:
             return batch
-        latest = self._latest(doubtful, min(doubtful.values()))
+        latest = self._latest(doubtful)
         repeats: dict[str, Prepared] = {}
         sorted_out = list(batch)
-        presumed_deleted = []
         for index, publish in enumerate(batch):
             message = publish.message
             if message.topic not in doubtful or (value := _value_of(publish)) is None:
                 continue
-            newest = latest[message.topic]
+            newest = latest.get(message.topic, value)
             if not _is_older(value, newest):
                 latest[message.topic] = value
                 repeats.pop(message.topic, None)
@@ -62,15 +65,17 @@ class LateValues:
             # Exactly once comes first.
             if newest.may_be_repeated and newest.message.qos < 2:
                 repeats[message.topic] = publish._replace(message=_repeat(newest, message), accepted=None)
-            elif not newest.message.retain:  # only its time is known, and that may be other topics'
-                presumed_deleted.append(message.topic)
-        if presumed_deleted:
-            log.warning(
-                "%d late messages are not retained: their topics, such as %r, seem to have been deleted since",
-                len(presumed_deleted),
-                presumed_deleted[0][:80],
-            )
         return [*sorted_out, *repeats.values()]
+
+
+def _doubtful(accepted: Iterable[tuple[str, Acceptance]]) -> Since:
+    """The topics with a message that is old enough to be late, each with the earliest time."""
+    prompt_ms = epoch_ms() - _SKEW_MS
+    since: dict[str, int] = {}
+    for topic, (at_ms, _) in accepted:
+        if at_ms < since.get(topic, prompt_ms):
+            since[topic] = at_ms
+    return since
 
 
 def _value_of(publish: Prepared) -> Value | None:

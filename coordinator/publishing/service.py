@@ -19,6 +19,7 @@ from coordinator.publishing.node_transactions import NodeTransactions
 from coordinator.publishing.prober import Prober
 from coordinator.publishing.publisher import Publisher
 from coordinator.publishing.router_view import RouterView
+from coordinator.publishing.value_searches import ValueSearches
 from coordinator.retained.service import RetainedService
 from coordinator.services import Answer, Peer
 from coordinator.subscriptions.route_headers import RouteHeaders
@@ -71,7 +72,9 @@ class PublishingService:
             self._routed,
         )
         self.fenced = FencedWriter(
-            lambda is_stopping: NodeTransactions(context, self.batch_publisher(is_stopping), is_stopping)
+            lambda is_stopping: NodeTransactions(
+                context, self.batch_publisher(is_stopping, is_for_queue=True), is_stopping
+            )
         )
         """For the edge in this process, and for the node's own retained `$SYS` values."""
         self._publisher = Publisher(
@@ -95,10 +98,14 @@ class PublishingService:
         context.services.on_request(ProbeAnswered, self._probe_answered)
         context.services.on_query(GetPublishEnds, self._get_ends)
 
-    def batch_publisher(self, is_stopping: Callable[[], bool]) -> BatchPublisher:
-        """A publisher for a thread. Call this in the event loop."""
+    def batch_publisher(
+        self, is_stopping: Callable[[], bool], *, is_for_queue: bool = False
+    ) -> BatchPublisher:
+        """A publisher for a thread. Call this in the event loop. `is_for_queue` is as in `LatestValues`."""
         routes = self.route_headers(is_stopping)
-        late = LateValues(LatestValues(self._context, self._retained, is_stopping).of)
+        searches = ValueSearches(self._context, self._retained.quota, is_stopping)
+        latest = LatestValues(self._retained, searches, is_stopping, is_for_queue=is_for_queue)
+        late = LateValues(latest.of, searches.ahead)
         return BatchPublisher(self._context, routes, self._decision, self._retained.quota, late)
 
     def route_headers(self, is_stopping: Callable[[], bool]) -> RouteHeaders:

@@ -11,6 +11,8 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 
 from sluicemq.contracts.hooked_record import Notice
+from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.retained_view import charged_bytes
 from sluicemq.contracts.topic_index import TopicIndex
 
 
@@ -24,7 +26,7 @@ class _Reader:
 class _Awaited:
     """A topic's messages in one partition of `tbmq.msg.all`."""
 
-    last_offset: int
+    last: Notice
     readers: dict[int, list[_Reader]] = field(default_factory=dict)
     """By the offset that they wait for."""
 
@@ -35,6 +37,11 @@ class AwaitedValues:
     def __init__(self) -> None:
         self._by_topic: TopicIndex[dict[int, _Awaited]] = TopicIndex()
         """By partition: a topic has two if `sluicemq topics grow` has just moved it."""
+        self.charged_bytes = 0
+        """Of the messages that it holds: each topic's last."""
+
+    def __len__(self) -> int:
+        return len(self._by_topic)
 
     def take(self, notice: Notice) -> None:
         """Apply a notice."""
@@ -42,14 +49,18 @@ class AwaitedValues:
         if notice.is_settled:
             self._settle(notice, of_topic)
             return
-        awaited = of_topic.setdefault(notice.partition, _Awaited(notice.offset))
-        awaited.last_offset = max(awaited.last_offset, notice.offset)
+        if (awaited := of_topic.get(notice.partition)) is None:
+            of_topic[notice.partition] = _Awaited(notice)
+            self.charged_bytes += _size_of(notice)
+        elif notice.offset > awaited.last.offset:
+            self.charged_bytes += _size_of(notice) - _size_of(awaited.last)
+            awaited.last = notice
         self._by_topic.put(notice.topic, of_topic)
 
-    def positions(self, topic: str) -> list[tuple[int, int]]:
-        """Where in `tbmq.msg.all` a topic's last awaited messages are. Any thread may call it."""
-        of_topic = dict(self._by_topic.get(topic) or {})
-        return [(partition, awaited.last_offset) for partition, awaited in of_topic.items()]
+    def messages(self, topics: Iterable[str]) -> list[RetainedRecord]:
+        """These topics' last awaited messages. Any thread may call it."""
+        found = (awaited for topic in topics for awaited in dict(self._by_topic.get(topic) or {}).values())
+        return [message for awaited in found if (message := awaited.last.message)]
 
     def after(self, filters: Iterable[str], proceed: Callable[[], None]) -> None:
         """Call back, perhaps at once, when the messages that match these filters by now have passed."""
@@ -57,7 +68,7 @@ class AwaitedValues:
         matching = {awaited for of_topic in found for awaited in of_topic.values()} if self._by_topic else ()
         reader = _Reader(proceed, len(matching))
         for awaited in matching:
-            awaited.readers.setdefault(awaited.last_offset, []).append(reader)
+            awaited.readers.setdefault(awaited.last.offset, []).append(reader)
         if not matching:
             proceed()
 
@@ -70,7 +81,12 @@ class AwaitedValues:
                 if not reader.missing:
                     # Later, because the log's position advances only after the batch that has the result.
                     asyncio.get_running_loop().call_soon(reader.proceed)
-        if awaited.last_offset <= notice.offset:
+        if awaited.last.offset <= notice.offset:
+            self.charged_bytes -= _size_of(awaited.last)
             del of_topic[notice.partition]
         if not of_topic:
             self._by_topic.remove(notice.topic)
+
+
+def _size_of(notice: Notice) -> int:
+    return charged_bytes(notice.message.record) if notice.message else 0

@@ -8,11 +8,12 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from coordinator.allowance import StartupAllowance
+from coordinator.retained.awaited import AwaitedValues
 from sluicemq.contracts import publish_record
 from sluicemq.contracts.link.port import InboundMessage
 from sluicemq.contracts.publish_record import RETAIN_HEADERS
 from sluicemq.contracts.quotas import RETAINED, RETAINED_BYTES, QuotaUsage, fits
-from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.retained_record import HookStamp, RetainedRecord
 from sluicemq.contracts.retained_view import RetainedEffect, RetainedView, charged_bytes
 from sluicemq.contracts.tenant_record import TenantRecords
 from sluicemq.formats.errors import RecordError
@@ -57,6 +58,7 @@ class RetainedQuota:
     ) -> None:
         """A limit of 0 allows any amount. Change the view only through `take` and `expire`."""
         self.view = view
+        self.awaited = AwaitedValues()
         self._tenants = tenants or TenantRecords()
         self._counters = counters
         self._clock = clock
@@ -79,18 +81,20 @@ class RetainedQuota:
             QuotaUsage(RETAINED_BYTES, size, self._max_bytes),
         ]
 
-    def admit(self, message: InboundMessage, *, can_wait: bool = False, original_bytes: int = 0) -> bool:
+    def admit(
+        self, message: InboundMessage, *, can_wait: bool = False, stamp: HookStamp | None = None
+    ) -> bool:
         """Reserve room for a message with RETAIN; False if it must be rejected.
 
         Only a client that waits for an acknowledgement can be told. Any other message without room loses its RETAIN
-        flag here, so that current subscribers still get it. `original_bytes` is the size of its `HookStamp`.
+        flag here, so that current subscribers still get it. A result of transformations comes with its `stamp`.
 
         Raises:
             StillLoadingError: Only with `can_wait`.
         """
         if not message.payload or not (size := _size_of(message)):
             return True
-        size += original_bytes
+        size += stamp.size if stamp else 0
         tenant = (
             split_client_id(message.client_id)[0] if message.client_id.startswith(TENANT_ID_PREFIX) else ""
         )
@@ -98,7 +102,7 @@ class RetainedQuota:
             if self.allowance.is_loading:
                 if can_wait:
                     self.allowance.spend(size)
-            elif setting := self._exceeded(message.topic, size, tenant):
+            elif setting := self._exceeded(message.topic, size, tenant, is_result=stamp is not None):
                 return self._handle_excess(message, setting)
             reservation = self._reserved.setdefault(message.topic, _Reservation(tenant=tenant))
             reservation.writes += 1
@@ -112,6 +116,11 @@ class RetainedQuota:
         """Whether a topic has a value, or one that this node has admitted."""
         with self._lock:
             return self.view.get(topic) is not None or topic in self._reserved
+
+    def winner(self, topic: str) -> RetainedRecord | None:
+        """`RetainedView.winner` for another thread, which must not see a change half done."""
+        with self._lock:
+            return self.view.winner(topic)
 
     def take(self, record: RetainedRecord, now_ms: int, position: tuple[int, int]) -> RetainedEffect:
         """`RetainedView.take`, which ends the record's reservation."""
@@ -145,12 +154,16 @@ class RetainedQuota:
             self.view.charged_bytes + self._added_bytes,
         )
 
-    def _exceeded(self, topic: str, size: int, tenant: str) -> str | None:
+    def _exceeded(self, topic: str, size: int, tenant: str, *, is_result: bool) -> str | None:
         """The setting that leaves no room for a message."""
         held = self.view.get(topic)
         reservation = self._reserved.get(topic)
         before = max(held.size if held else 0, reservation.size if reservation else 0)
-        setting = _exceeded(self._used(), (self._max_messages, self._max_bytes), before, size)
+        quota = self._max_messages, self._max_bytes
+        setting = _exceeded(self._used(), quota, before, size)
+        if setting is None and not is_result:
+            # While the router is down, the messages that wait for it outlast their reservations.
+            setting = _exceeded((len(self.awaited), self.awaited.charged_bytes), quota, before, size)
         if setting is not None or not tenant:
             return setting
         limits = self._tenants.limits_of(tenant)

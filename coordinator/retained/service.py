@@ -5,7 +5,6 @@ from collections.abc import Callable, Collection
 from functools import partial
 
 from coordinator.context import CoordinatorContext
-from coordinator.retained.awaited import AwaitedValues
 from coordinator.retained.compaction import compact_retained
 from coordinator.retained.ordered_copies import OrderedCopies
 from coordinator.retained.queued_copies import QueuedCopies
@@ -52,7 +51,7 @@ class RetainedService:
         self.reviews = Reviews(
             self.view, context.topics.publishes, context.partitioner, context.publish_appender
         )
-        self.awaited = AwaitedValues()
+        self.awaited = self.quota.awaited
         self._updates = ViewUpdates(self.view, self.quota, repairs, counters, self.reviews, self.awaited)
         starts = dict.fromkeys(range(partitions), 0)
         self._tail = LogTail(context.reader, topic, starts, self._updates.take, compact_retained)

@@ -2,7 +2,7 @@
 
 It is a Bloom filter whose cells hold the latest time instead of a bit. A topic's time is never too early. It is too
 late only if later deletions have hit all of its cells: for one topic in 3,000 after 100,000 of them, and for one in
-seven after a million.
+seven after a million. So it only says when the log must be searched.
 """
 
 from array import array

@@ -32,6 +32,8 @@ NOTICE_PREFIX = b"\0awaited\0"
 """Before the topic, in the key of a `Notice`."""
 INTENT = NOTICE_PREFIX
 """The key of a notice for no topic: its transaction is about to retain values (coordinator/publishing)."""
+AWAITED_PAYLOAD = "awaited-payload"
+"""Header of a `Notice` that is not settled. The others are those of the message's retained record."""
 PAUSE_KEY = b"pause"
 """The key of a `Pause`."""
 
@@ -59,9 +61,11 @@ class Notice(NamedTuple):
     """It has passed them, and any result on this topic precedes this record."""
     is_review: bool = False
     """What has passed them is the stored value with this position, and it has no result."""
+    message: RetainedRecord | None = None
+    """Until it is settled, the message as it was published. A late one is compared with it."""
 
     def encode(self) -> tuple[bytes, h.Headers]:
-        """The key and the headers."""
+        """The key, and the headers that follow the message's."""
         settled = [(_SETTLED, _REVIEW if self.is_review else b"1")] if self.is_settled else []
         return NOTICE_PREFIX + self.topic.encode(), [
             *settled,
@@ -72,6 +76,9 @@ class Notice(NamedTuple):
     def decode(cls, key: bytes, headers: RecordHeaders) -> Notice:
         """Raises `RecordError`."""
         topic = h.text("(key)", key.removeprefix(NOTICE_PREFIX))
+        if (payload := h.first(headers, AWAITED_PAYLOAD)) is not None:
+            message = retained_record.decode(topic.encode(), payload, headers)
+            return cls(topic, message.partition, message.offset, message=message)
         settled = h.first(headers, _SETTLED)
         return cls(topic, *decode_id(h.first(headers, h.ID)), settled is not None, settled == _REVIEW)
 

@@ -120,6 +120,7 @@ class RetainedView:
         self._deletion_bytes = 0
         self.earlier_deletions = DeletionTimes()
         """Those that `winner` no longer returns."""
+        self._watches: list[dict[str, RetainedRecord | None]] = []
         self.charged_messages = self.charged_bytes = 0
         """What counts towards the quota."""
         self.tenant_messages: Counter[str] = Counter()
@@ -134,7 +135,7 @@ class RetainedView:
     def __iter__(self) -> Iterator[Retained]:
         return iter(self._index)
 
-    def withholds(self, held: Retained) -> bool:
+    def withholds(self, held: Retained | RetainedRecord) -> bool:
         """Whether a message has yet to pass the transformations, so that no subscriber or viewer may get it."""
         if not self.transformations or _digest(held) == self.transformations:
             return False
@@ -185,6 +186,11 @@ class RetainedView:
         if (held := self._index.get(topic)) is not None:
             return RetainedRecord(held.record, held.partition, held.offset, held.accepted, held.stamp)
         return self._deletions.get(topic)
+
+    def new_watch(self) -> dict[str, RetainedRecord | None]:
+        """A dict to which any thread may add topics. When the view forgets a deletion of one, it puts it there."""
+        self._watches.append({})
+        return self._watches[-1]
 
     def used_offsets(self) -> set[tuple[int, int]]:
         """Each partition of `tbmq.msg.all` with the highest offset that a record has named."""
@@ -242,6 +248,9 @@ class RetainedView:
         while len(self._deletions) > _DELETIONS or self._deletion_bytes > _DELETION_BYTES:
             oldest = next(iter(self._deletions.values()))
             self.earlier_deletions.add(oldest.topic, oldest.accepted.at_ms)
+            for watched in self._watches:
+                if oldest.topic in watched:
+                    watched[oldest.topic] = oldest
             self._forget(oldest.topic)
 
     def _forget(self, topic: str) -> None:

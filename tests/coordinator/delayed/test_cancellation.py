@@ -31,6 +31,7 @@ class Simulation:
     def __init__(self):
         self.log, self.published, self.view = [], [], DelayedMessages()
         self.now_ms = 0
+        self.is_searching = False
         self.in_time = set()
         """Keys whose request the scheduler could see before it published them."""
         for number, key in enumerate(KEYS):
@@ -60,6 +61,9 @@ class Simulation:
     def at(self, _topic, _partition, offsets):
         return {record.offset(): record for record in self.log if record.offset() in offsets}
 
+    def undecided(self, _messages):
+        return {"t"} if self.is_searching else set()
+
     def prepare(self, messages):
         return [message.payload for message in messages]
 
@@ -71,6 +75,9 @@ class Simulation:
     def cancel(self, keys):
         for key in keys:
             self.append(encode_cancellation(key), None)
+
+    def search(self, is_searching):
+        self.is_searching = is_searching
 
     def wait(self, seconds):
         self.now_ms += seconds * 1_000
@@ -103,6 +110,7 @@ class Simulation:
 STEPS = st.one_of(
     st.tuples(st.just("cancel"), st.lists(st.sampled_from(KEYS), min_size=1, max_size=6)),
     st.tuples(st.just("wait"), st.integers(1, 2)),
+    st.tuples(st.just("search"), st.booleans()),
     st.tuples(st.just("take_over"), st.booleans()),
     st.tuples(st.just("poll"), st.integers(0, 5), st.sampled_from([None, "before the commit", "after it"])),
 )
@@ -112,7 +120,7 @@ STEPS = st.one_of(
 @given(st.lists(STEPS, min_size=8, max_size=25))
 def test_a_message_is_either_cancelled_or_published_once_and_reported_so(steps):
     simulation, reported = Simulation(), set()
-    for name, *arguments in steps + [("wait", 1), ("poll", 1_000, None)] * 8:
+    for name, *arguments in steps + [("search", False), ("wait", 1), ("poll", 1_000, None)] * 8:
         getattr(simulation, name)(*arguments)
         reported |= {(key, found) for key in KEYS if isinstance(found := simulation.view.get(key), Outcome)}
 

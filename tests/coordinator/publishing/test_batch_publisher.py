@@ -13,7 +13,6 @@ from coordinator.publishing.delayed_publisher import DelayedPublisher, SpooledMe
 from coordinator.publishing.delayed_quota import DelayedQuota
 from coordinator.publishing.hooked_retention import HookedRetention
 from coordinator.publishing.late_values import LateValues
-from coordinator.publishing.latest_values import stored_value
 from coordinator.retained.quota import RetainedQuota
 from sluicemq.contracts import delayed_record, publish_record, retained_record, session_event
 from sluicemq.contracts.hooked_record import INTENT
@@ -58,7 +57,7 @@ def batch_publisher(cluster, delayed_max=0):
         routes,
         PublishDecision(delaying, HookedRetention(context, retained)),
         retained,
-        LateValues(lambda topics, _: {topic: stored_value(retained.view, topic) for topic in topics}),
+        LateValues(lambda _: {}, lambda _: set()),
     )
 
 

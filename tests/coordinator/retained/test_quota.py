@@ -9,9 +9,10 @@ from hypothesis import strategies as st
 
 from coordinator.retained.quota import RetainedQuota
 from sluicemq.contracts import publish_record
+from sluicemq.contracts.hooked_record import Notice
 from sluicemq.contracts.link.port import InboundMessage
 from sluicemq.contracts.publish_record import MessageProperties, PublishRecord, encode_headers
-from sluicemq.contracts.retained_record import RetainedRecord
+from sluicemq.contracts.retained_record import HookStamp, RetainedRecord
 from sluicemq.contracts.retained_view import RetainedView
 from sluicemq.telemetry.counters import Counters
 
@@ -116,3 +117,17 @@ def test_remembered_deletions_are_bounded_in_bytes():
         log.read()
     assert log.view.winner("0") is None
     assert log.view.winner("399").is_deletion
+
+
+def test_messages_that_wait_for_the_router_keep_their_room_for_their_results():
+    log = Log(size=10_000)
+    for offset, size in enumerate((2_000, 6_000)):
+        message = log.offer("a", size)
+        log.quota.awaited.take(Notice("a", 0, offset, message=RetainedRecord(log.flying.pop(), 0, offset)))
+    log.now += 3_600
+    assert not log.offer("b", 6_000)
+    assert log.quota.admit(message, stamp=HookStamp("digest"))
+    log.now += 3_600
+    log.quota.awaited.take(Notice("a", 0, 1, is_settled=True))
+    assert log.quota.awaited.charged_bytes == 0
+    assert log.offer("b", 6_000)

@@ -5,6 +5,8 @@ These scripts delay and cut the nodes' links to Kafka, so they are for the simul
 
 import asyncio
 import signal
+import threading
+import time
 from contextlib import asynccontextmanager
 from unittest.mock import patch
 
@@ -13,9 +15,10 @@ import pytest
 from admin.stack.embedded import StackOptions
 from edge.mqtt.packets import PubAck, SubAck, Subscribe, Subscription, Will
 from edge.mqtt.properties import Properties
-from sluicemq.contracts import retained_view
+from sluicemq.contracts import deletion_times, retained_view
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.retained_record import Acceptance
+from sluicemq.kafka_io.ranges import RangeReader
 from sluicemq.kafka_io.tail import LogTail
 from tests.live.peers import Peer
 from tests.live.raw import raw_connection
@@ -141,18 +144,34 @@ async def test_a_value_from_before_the_upgrade_counts_from_when_it_was_written(a
     assert await stored() == [b"locked"]
 
 
-async def test_a_deletion_outlasts_any_number_of_later_ones(at, connect, stored, topic):
-    with patch.object(retained_view, "_DELETIONS", 1):
+@pytest.mark.parametrize("prefix", ["", "$delayed/1/"])
+async def test_a_deletion_outlasts_any_number_of_later_ones_and_costs_no_other_topic(
+    at, connect, stored, topic, prefix
+):
+    records, readers = RangeReader.records, set()
+
+    def slow_records(reader, log, *bounds):
+        if log == TOPICS.retained:
+            readers.add(threading.current_thread().name.partition("_")[0])
+            time.sleep(10)
+        return records(reader, log, *bounds)
+
+    with (
+        patch.object(retained_view, "_DELETIONS", 1),
+        patch.object(deletion_times, "_cells_of", lambda _: [0]),
+        patch.object(RangeReader, "records", slow_records),
+    ):
         async with offline_edge():
             spooling, moved = await connect(at["edge1"]), await connect(at["gw1"])
             for name in (topic, f"{topic}/kept"):
-                await spooling.publish(name, "unlocked", retain=True)
+                await spooling.publish(prefix + name, "unlocked", retain=True)
             await asyncio.sleep(5)
             for name in (topic, f"{topic}/other"):
                 await moved.publish(name, retain=True)
     assert await stored() == []
     await moved.subscribe(f"{topic}/+", qos=1)
     assert await moved.payloads() == ["unlocked"]
+    assert readers == {"value-searches"}
 
 
 async def test_a_gateway_that_is_still_loading_replaces_nothing_newer(stack, at, connect, stored, topic):
