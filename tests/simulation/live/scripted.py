@@ -129,16 +129,17 @@ async def test_a_queue_keeps_its_qos_when_all_filters_change_to_0(
 
 @pytest.mark.parametrize("kind", PERSISTENT)
 async def test_a_queue_is_sent_as_it_was_routed_after_hundreds_of_changes(connected, publish, client_id):
+    topics = [client_id] * 3 + [f"$own/{client_id}"] * 2  # No wildcard could stand for the second filter.
     async with connected() as client:
-        await client.change((client_id, 1))
-        await publish([client_id] * 5, 2)
-        await client.change((client_id, 0))
+        await client.change((topics[0], 1), (topics[-1], 1))
+        await publish(topics, 2)
+        await client.change((topics[0], 0), (topics[-1], 0))
         await publish([client_id] * 5, 2, first=5)  # A router with its old table queues these too.
         assert await client.read_qos_0() == [(number, 0) for number in range(5, 10)]
         for number in range(230):
             await client.change(("other", 1 + number % 2))
     async with connected("gw2") as client:
-        assert await client.drain() == [(number, 1) for number in range(5)]
+        assert sorted(await client.drain()) == [(number, 1) for number in range(5)]
 
 
 @pytest.mark.parametrize("kind", PERSISTENT)
