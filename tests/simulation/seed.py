@@ -29,7 +29,6 @@ class Attempt(NamedTuple):
     """Takes the seed, and returns the context in which it runs."""
     change: str = ""
     """The name of the mutant or the fault that this context plants."""
-    cpu_seconds: float = _CPU_SECONDS
 
 
 @dataclass
@@ -106,10 +105,10 @@ def _serve(writing, attempt, log_file):
 
     def give_up(_signal, frame):
         stack = "".join(traceback.format_stack(frame))
-        fail(f"The seed has used {attempt.cpu_seconds:.0f} CPU seconds, and is at:\n{stack}")
+        fail(f"The seed has used {_CPU_SECONDS} CPU seconds, and is at:\n{stack}")
 
     signal.signal(signal.SIGPROF, give_up)
-    signal.setitimer(signal.ITIMER_PROF, attempt.cpu_seconds)
+    signal.setitimer(signal.ITIMER_PROF, _CPU_SECONDS)
     try:
         with attempt.around(attempt.seed):
             run = run_scenario(scenario)

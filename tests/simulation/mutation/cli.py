@@ -16,9 +16,6 @@ from tests.simulation.rounds import run_in_rounds
 from tests.simulation.seed import Attempt, prepare, results_of
 from tests.simulation.traits import seeds_with
 
-_SLOWDOWN = 8
-"""A mutant that makes a seed need so many times its CPU time has made a loop spin."""
-
 
 def _parser():
     parser = argparse.ArgumentParser(
@@ -127,7 +124,7 @@ def _attempts(mutant, promising, results):
 
     for run in promising:
         if run["seed"] not in results.of(mutant.name) and not _noticing(mutant, results):
-            yield Attempt(run["seed"], planted, mutant.name, _SLOWDOWN * run["cpu_seconds"])
+            yield Attempt(run["seed"], planted, mutant.name)
 
 
 def _noticing(mutant, results):
