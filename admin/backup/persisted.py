@@ -99,9 +99,10 @@ class PersistedQueues:
     def _owed(self, key: str, overflow: Overflow) -> Iterator[Message]:
         """The unfinished messages that the store has trimmed and that are still owed."""
         partition = self._partition(key)
-        position = self._positions[partition]
-        end = position.next_offset if position else 0
-        return owed_messages(self._logs.kafka, self._logs.topics.persisted, partition, key, overflow, end)
+        position = self._positions[partition] or Position(0, "")
+        return owed_messages(
+            self._logs.kafka, self._logs.topics.persisted, partition, key, overflow, position
+        )
 
     def take_ended(self, key: str) -> Iterator[Message]:
         """The messages of a session that has ended. The client's next session does not get them."""

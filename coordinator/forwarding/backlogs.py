@@ -13,10 +13,11 @@ from coordinator.forwarding import searches
 from coordinator.forwarding.backlog import Backlog, Room, decode_stored
 from coordinator.forwarding.ranges import OffsetRangeReader
 from coordinator.forwarding.searches import RunningSearch
+from sluicemq.contracts.duplicates import UnflaggedDuplicates
 from sluicemq.contracts.overflow import Overflow
 from sluicemq.contracts.partitioner import partition_of
-from sluicemq.contracts.persisted_log import has_offset, is_shared
-from sluicemq.contracts.persisted_record import EventKind, Message, encode_key
+from sluicemq.contracts.persisted_log import Position, has_offset, is_shared
+from sluicemq.contracts.persisted_record import Event, EventKind, Message, encode_key
 from sluicemq.kafka_io import Kafka, KafkaError, KafkaException
 from sluicemq.stores.port import PAGE_BYTES, ClientBacklog, Store
 
@@ -136,21 +137,23 @@ def complete_from_log(
 
 
 def owed_messages(
-    kafka: Kafka, topic: str, partition: int, key: str, overflow: Overflow, end: int
+    kafka: Kafka, topic: str, partition: int, key: str, overflow: Overflow, position: Position
 ) -> Iterator[Message]:
-    """For a backup: an overflow's owed messages that are unfinished as of the log's `end`, cleared or not."""
+    """For a backup: an overflow's owed messages that are unfinished as of a position, cleared or not."""
     ranges = OffsetRangeReader(kafka, topic)
-    search = RunningSearch(searches.owed(key, overflow, end))
+    search = RunningSearch(searches.owed(key, overflow, position.next_offset))
+    if not search.is_done:
+        take = search.scan.take
+        search.scan = search.scan._replace(take=lambda record: not _is_clearing(record) and take(record))
     while not search.is_done:
-        _, offsets, take = search.scan
-        for record in ranges.follow(partition, key, offsets.start, offsets.stop):
-            is_clearing = not isinstance(record, Message) and record.kind is EventKind.CLEARED
-            if not is_clearing and take(record):
-                break
-        search.skip_to(offsets.stop)
-    if owed := search.result:
+        ranges.advance(partition, [search], search.scan.offsets.start)
+    if owed := search.result - UnflaggedDuplicates(position.duplicates).of(key):
         records = ranges.follow(partition, key, owed.min(), owed.max() + 1)
         yield from (record for record in records if isinstance(record, Message) and record.offset in owed)
+
+
+def _is_clearing(record: Message | Event) -> bool:
+    return isinstance(record, Event) and record.kind is EventKind.CLEARED
 
 
 def _size_of(backlog: ClientBacklog) -> int:

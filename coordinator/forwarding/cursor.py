@@ -9,8 +9,9 @@ from typing import NamedTuple
 from coordinator.forwarding.recent_records import Broadcast, RecentRecords
 from sluicemq.contracts import persisted_record, probe_record
 from sluicemq.contracts.client_offsets import client_offsets
+from sluicemq.contracts.duplicates import UnflaggedDuplicates
 from sluicemq.contracts.persisted_log import Position, Repeats
-from sluicemq.contracts.persisted_record import Event, Message, clients_of
+from sluicemq.contracts.persisted_record import Event, EventKind, Message, clients_of
 from sluicemq.contracts.routed_record import decode_route
 from sluicemq.contracts.shared_record import SOURCES
 from sluicemq.formats.errors import RecordError
@@ -58,6 +59,7 @@ class PersistedLogCursor:
         self.position = stored.next_offset if stored else 0
         """Every record before this offset has been read."""
         self._repeats = Repeats.from_json(stored.repeats) if stored else Repeats()
+        self.duplicates = UnflaggedDuplicates(stored.duplicates if stored else "")
         self._finds_all_repeats = not self.position or bool(self._repeats.highest)
         self.recent = RecentRecords(self.position, recent_bytes)
         self._counters = counters
@@ -80,13 +82,18 @@ class PersistedLogCursor:
                 clients = _recipients(record.key())
                 broadcast = Broadcast(first, self._repeats.new_recipients(first, clients))
                 self._counters.repeated_records += len(clients) - len(broadcast.clients)
+                self.duplicates.add_list(first.offset, clients, broadcast.clients)
                 self.recent.add_broadcast(broadcast)
                 return broadcast
             if self._repeats.is_repeat(
                 first.source_partition, first.source_offset, first.client_id, first.filter
             ):
                 self._counters.repeated_records += 1
+                self.duplicates.add([first.offset])
                 return ()
+        elif first.kind is EventKind.DUPLICATES:
+            self.duplicates.flagged((event.client_id for event in found), first)
+            return ()
         self.recent.add(found)
         return found
 

@@ -28,6 +28,7 @@ from coordinator.forwarding.cursor import PersistedLogCursor, Tail
 from coordinator.forwarding.overflows import Overflows
 from coordinator.forwarding.ranges import OffsetRangeReader
 from coordinator.forwarding.search_turns import SearchTurns
+from sluicemq.contracts.duplicates import UnflaggedDuplicates
 from sluicemq.contracts.overflow import Overflow
 from sluicemq.contracts.persisted_log import is_shared
 from sluicemq.contracts.persisted_record import Message
@@ -197,8 +198,15 @@ class BacklogLoader:
 
 
 def _search_overflow(loaded: _Loaded) -> searches.Search[_Trimmed]:
-    attachment, _, end, overflow, is_late = loaded
-    find = partial(searches.unfinished, attachment.client_id, end=end)
+    attachment, backlog, end, overflow, is_late = loaded
+    client_id = attachment.client_id
+    duplicates = UnflaggedDuplicates(backlog.position.duplicates if backlog.position else "").of(client_id)
+
+    def find(
+        offsets: range, is_wanted: Callable[[Message], bool] = lambda _: True
+    ) -> searches.Search[BitMap64]:
+        return (yield from searches.unfinished(client_id, offsets, end, is_wanted)) - duplicates
+
     if attachment.is_resumed:  # it is owed whatever the store has trimmed since it connected
         rest = range(
             max(overflow.first, attachment.next_offset), min(overflow.last + 1, attachment.backlog_end)
@@ -212,7 +220,7 @@ def _search_overflow(loaded: _Loaded) -> searches.Search[_Trimmed]:
         given_up = range(overflow.first, overflow.owed_from)
     sent = (yield from find(given_up, is_wanted=_is_qos_2)) if attachment.most_unknown else attachment.sent
     if is_late or overflow.owed_from is not None:
-        unsettled = yield from searches.unsettled(attachment.client_id, overflow, end)
+        unsettled = (yield from searches.unsettled(client_id, overflow, end)) - duplicates
     return _Trimmed(logged, sent, unsettled)
 
 

@@ -10,6 +10,7 @@ from coordinator.forwarding.budget import QueueBudget
 from coordinator.forwarding.catch_up import CatchUp
 from coordinator.forwarding.cursor import PersistedLogCursor
 from coordinator.forwarding.deferred import ListQueues
+from coordinator.forwarding.flagging import DuplicateFlagger
 from coordinator.forwarding.loading import BacklogLoader
 from coordinator.forwarding.outlets import Outlets
 from coordinator.forwarding.overflows import Append, Overflows
@@ -69,6 +70,7 @@ class ForwardedPartition:
         self._uplinks = uplinks
         self._has_receiver = has_receiver
         self._overflows = Overflows(cursor.partition, store, ranges, turns, self._may_be_connected, append)
+        self._flagger = DuplicateFlagger(cursor.duplicates, append)
         self._loader = BacklogLoader(cursor, store, ranges, turns, self._loaded, self._overflows)
         self._due: set[Stream] = set()
         self._batcher = Batcher(self._flush)
@@ -124,9 +126,10 @@ class ForwardedPartition:
         self._flush_soon()
 
     def tick(self, now: float) -> None:
-        """Settle overflows, end the streams of lost nodes, and probe idle ones."""
+        """Settle overflows, flag duplicates, end the streams of lost nodes, and probe idle ones."""
         self._uplinks.tick()
         self._overflows.tick(now)
+        self._flagger.tick(now)
         for stream in list(self._streams.values()):
             if now - stream.heard_at > STREAM_TIMEOUT:
                 if stream.attachments:

@@ -10,6 +10,7 @@ from coordinator.forwarding.backlog import Backlog
 from coordinator.forwarding.cursor import decode_record
 from coordinator.forwarding.searches import RunningSearch
 from sluicemq.contracts.client_offsets import client_offsets
+from sluicemq.contracts.duplicates import ALL_CLIENTS
 from sluicemq.contracts.persisted_log import Position, Repeats
 from sluicemq.contracts.persisted_record import LIST_SEPARATOR, Event, Message, encode_key, memory_of
 from sluicemq.formats.errors import RecordError
@@ -95,8 +96,8 @@ class OffsetRangeReader:
 
         After a `KafkaException` they can go on from where they are.
         """
-        waiting: dict[str, list[RunningSearch[Any]]] = {}
         served = [search for search in searches if search.scan.offsets.start >= start]
+        waiting = {ALL_CLIENTS: served}
         for search in served:
             waiting.setdefault(search.scan.key, []).append(search)
         keys = set(map(encode_key, waiting))

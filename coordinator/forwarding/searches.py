@@ -2,30 +2,25 @@
 
 A search is a generator. It yields each part of the log that it needs, and `OffsetRangeReader.advance` passes it the
 records, a slice at a time. So any number of searches share each pass over the log, and can take turns (I27).
+
+A result can include the duplicates that no event has flagged before the search's end. The caller has those from the
+store's position (`sluicemq.contracts.duplicates`). Dispatchers write none.
 """
 
-import sys
 from collections.abc import Callable, Generator
 from typing import NamedTuple
 
 from pyroaring import BitMap64
 
 from sluicemq.contracts.overflow import Overflow
-from sluicemq.contracts.persisted_log import (
-    ClearedMessages,
-    Repeats,
-    UnfinishedMessages,
-    is_shared,
-    offsets_within,
-)
+from sluicemq.contracts.persisted_log import ClearedMessages, UnfinishedMessages, is_shared, offsets_within
 from sluicemq.contracts.persisted_record import Event, EventKind, Message
 
 _FIRST_SPAN = 5_000  # records that a backward search begins with
-_REPLAYED = 100_000  # records; a router saves its position about every 5 s, and repeats the rest
 
 
 class Scan(NamedTuple):
-    """A request for one key's records within some offsets, in order and with duplicates."""
+    """A request for one key's records within some offsets, in order, with duplicates and their flags."""
 
     key: str
     offsets: range
@@ -65,27 +60,21 @@ class RunningSearch[Result]:
 
 
 def unfinished(
-    key: str,
-    offsets: range,
-    end: int,
-    is_wanted: Callable[[Message], bool] = lambda _: True,
-    expected: int = sys.maxsize,
+    key: str, offsets: range, end: int, is_wanted: Callable[[Message], bool] = lambda _: True
 ) -> Search[BitMap64]:
-    """Where a queue has unfinished messages within `offsets`, as of `end`; `expected` is the store's count."""
+    """Where a queue has unfinished messages within `offsets`, as of `end`."""
     if not offsets:
         return BitMap64()
     found = UnfinishedMessages(offsets, is_wanted)
     yield Scan(key, range(offsets.start, end), found.take)
-    if is_wanted is is_shared:  # dispatchers write each message once
-        return found.offsets
-    return (yield from _originals(key, found, end, expected))
+    return found.offsets
 
 
 def owed(key: str, overflow: Overflow, end: int) -> Search[BitMap64]:
     """Where an overflow has the messages that every reader of its queue must restore."""
     if overflow.owed_from is None:
         return unfinished(key, overflow.shared, end, is_shared)
-    return unfinished(key, overflow.owed, end, expected=overflow.unsettled)
+    return unfinished(key, overflow.owed, end)
 
 
 def cleared(key: str, offsets: range, end: int) -> Search[BitMap64]:
@@ -105,7 +94,7 @@ def unsettled(key: str, overflow: Overflow, end: int) -> Search[BitMap64]:
         found = _UnsettledMessages(range(start, overflow.last + 1), overflow.first)
         yield Scan(key, range(start, end), found.take)
         if start <= found.floor:
-            return offsets_within((yield from _originals(key, found, end)), range(found.floor, end))
+            return offsets_within(found.offsets, range(found.floor, end))
         span *= 4
 
 
@@ -121,47 +110,3 @@ class _UnsettledMessages(UnfinishedMessages):
         elif isinstance(record, Event) and record.kind is EventKind.DROPPED:
             self.floor = max(self.floor, record.offsets[0] + 1)
         return super().take(record)
-
-
-def _originals(
-    key: str, found: UnfinishedMessages, end: int, expected: int = sys.maxsize
-) -> Search[BitMap64]:
-    """Those of a search's results that repeat no message from before the search's start.
-
-    A source's messages are in order, so only its first ones can be such duplicates. It looks back as far as a router
-    usually repeats, and further only while more were found than the store has counted.
-    """
-    start = found.within.start
-    span = _FIRST_SPAN
-    while found.offsets:
-        earlier = _EarlierMessages()
-        yield Scan(key, range(max(start - span, 0), start), earlier.take)
-        highest = earlier.repeats.highest
-        if any(lowest <= highest.get(source, -1) for source, lowest in found.lowest.items()):
-            found = UnfinishedMessages(found.within, found.is_wanted, earlier.repeats)
-            yield Scan(key, range(start, end), found.take)
-        is_certain = span >= start or found.lowest.keys() <= earlier.acknowledged_sources
-        if is_certain or (span >= _REPLAYED and len(found.offsets) <= expected):
-            break
-        span = max(_REPLAYED, 10 * span)
-    return found.offsets
-
-
-class _EarlierMessages:
-    def __init__(self) -> None:
-        self.repeats = Repeats()
-        self.acknowledged_sources: set[int] = set()
-        """Each has a message here that was acknowledged, and so is an original."""
-        self._sources: dict[int, BitMap64] = {}
-        """The messages' offsets, by source partition."""
-
-    def take(self, record: Message | Event) -> bool:
-        if isinstance(record, Message):
-            source = record.source_partition
-            if not self.repeats.is_repeat(source, record.source_offset, record.client_id, record.filter):
-                self._sources.setdefault(source, BitMap64()).add(record.offset)
-        elif record.kind is EventKind.ACKED:
-            for source in self._sources.keys() - self.acknowledged_sources:
-                if any(map(self._sources[source].__contains__, record.offsets)):
-                    self.acknowledged_sources.add(source)
-        return False

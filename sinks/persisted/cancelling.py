@@ -28,8 +28,8 @@ class Remainder:
     """In log order."""
     cancelled: int = 0
     """The number of messages left out."""
-    repeats: int = 0
-    """The duplicates among those."""
+    duplicates: Sequence[int] = ()
+    """The offsets of the duplicates among those."""
 
 
 def cancel_acknowledged(rows: pa.RecordBatch, fold: PartitionFold) -> Remainder:
@@ -67,7 +67,9 @@ def cancel_acknowledged(rows: pa.RecordBatch, fold: PartitionFold) -> Remainder:
         else record
         for record, row in zip(read_records(rows.take(kept)), kept.tolist(), strict=True)
     ]
-    return Remainder(records, int(is_cancelled.sum()), int((is_cancelled & is_repeat).sum()))
+    return Remainder(
+        records, int(is_cancelled.sum()), offsets[messages.rows[is_cancelled & is_repeat]].tolist()
+    )
 
 
 def _has_mentions(record: Record) -> TypeGuard[Sequence[Event]]:

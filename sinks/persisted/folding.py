@@ -146,7 +146,8 @@ class _Folding:
         remainder = cancel_acknowledged(rows, fold)
         counters.records += len(rows)
         counters.messages += remainder.cancelled
-        fold.repeated += remainder.repeats
+        fold.repeated += len(remainder.duplicates)
+        fold.duplicates.add(remainder.duplicates)
         for record in remainder.records:
             if record is None:
                 counters.unreadable += 1

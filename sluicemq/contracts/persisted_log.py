@@ -11,12 +11,14 @@ from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import takewhile
 from json.encoder import encode_basestring
 
 import msgspec
 from pyroaring import BitMap64
 
 from sluicemq.contracts import json_text
+from sluicemq.contracts.duplicates import UnflaggedDuplicates
 from sluicemq.contracts.overflow import NO_SETTLEMENT, Settlement
 from sluicemq.contracts.persisted_record import ACKNOWLEDGEMENTS, Event, EventKind, Message
 from sluicemq.contracts.retained_record import is_copy
@@ -193,6 +195,8 @@ class Position:
     """The next offset to read."""
     repeats: str
     """`Repeats.to_json()` at that offset."""
+    duplicates: str = ""
+    """`UnflaggedDuplicates.to_json()` at that offset."""
 
 
 def has_offset(offsets: Sequence[int], offset: int) -> bool:
@@ -209,16 +213,12 @@ def is_shared(message: Message) -> bool:
 class UnfinishedMessages:
     """Finds the wanted messages within some offsets that still need a PUBLISH. It keeps only their offsets."""
 
-    def __init__(
-        self, within: range, is_wanted: Callable[[Message], bool], earlier: Repeats | None = None
-    ) -> None:
-        """`earlier` has their client's messages before those offsets."""
-        self.within = within
-        self.is_wanted = is_wanted
-        self.lowest: dict[int, int] = {}
-        """By source partition, the source offset of the first wanted message."""
+    def __init__(self, within: range, is_wanted: Callable[[Message], bool]) -> None:
+        """It leaves out the duplicates that are flagged, or whose original it gets."""
+        self._within = within
+        self._is_wanted = is_wanted
         self._open = BitMap64()
-        self._repeats = earlier or Repeats()
+        self._repeats = Repeats()
 
     @property
     def offsets(self) -> BitMap64:
@@ -231,19 +231,25 @@ class UnfinishedMessages:
             self._add(record)
         elif record.kind is EventKind.CLEARED:
             self._clear(record.offset)
+        elif record.kind is EventKind.DUPLICATES:
+            self._remove_flagged(record.offsets)
         elif record.kind in ACKNOWLEDGEMENTS:
             for offset in record.offsets:
                 self._open.discard(offset)
-        return record.offset >= self.within.stop - 1 and not self._open
+        return record.offset >= self._within.stop - 1 and not self._open
 
     def _add(self, message: Message) -> None:
-        if message.offset not in self.within or not self.is_wanted(message):
+        if message.offset not in self._within or not self._is_wanted(message):
             return
         source = message.source_partition
         if not self._repeats.is_repeat(source, message.source_offset, message.client_id, message.filter):
             self._open.add(message.offset)
-            if not message.is_copy:
-                self.lowest.setdefault(source, message.source_offset)
+
+    def _remove_flagged(self, offsets: Sequence[int]) -> None:
+        """Most are other clients', and many searches can get the same event. So it goes through its own instead."""
+        if offsets:
+            own = takewhile(lambda at: at <= offsets[-1], self._open.iter_equal_or_larger(offsets[0]))
+            self._open -= BitMap64([at for at in own if has_offset(offsets, at)])
 
     def _clear(self, _offset: int) -> None:
         self._open.clear()
@@ -354,6 +360,8 @@ class PartitionFold:
         """Everything before this offset is folded."""
         self.repeats = repeats or (Repeats.from_json(start.repeats) if start else Repeats())
         """The deduplication state at `next_offset`."""
+        self.duplicates = UnflaggedDuplicates(start.duplicates if start else "")
+        """Those before `next_offset`."""
         self.clients: dict[str, ClientChanges] = {}
         """Changes so far."""
         self.repeated = 0
@@ -365,10 +373,22 @@ class PartitionFold:
 
     def take_all(self, records: Sequence[Message | Event]) -> None:
         """The same for all clients of one record."""
-        if records and records[0].offset >= self.next_offset:
-            self.next_offset = records[0].offset + 1
-            for record in records:
-                self._take(record)
+        if not records or (first := records[0]).offset < self.next_offset:
+            return
+        self.next_offset = first.offset + 1
+        if isinstance(first, Event) and first.kind is EventKind.DUPLICATES:
+            self.duplicates.flagged((record.client_id for record in records), first)
+            return
+        repeated_before = self.repeated
+        for record in records:
+            self._take(record)
+        if self.repeated > repeated_before:
+            recipients = frozenset(record.client_id for record in records)
+            new = frozenset(name for name in recipients if self._has_added(name, first.offset))
+            self.duplicates.add_list(first.offset, recipients, new)
+
+    def _has_added(self, client_id: str, offset: int) -> bool:
+        return client_id in self.clients and offset in self.clients[client_id].added
 
     def _take(self, record: Message | Event) -> None:
         if isinstance(record, Message):
@@ -396,7 +416,7 @@ class PartitionFold:
     def batch(self, smallest_body: int = SMALLEST_BODY, log_start: int = 0) -> PartitionBatch:
         """The result. Do not use the fold afterwards."""
         changed = {client_id: changes for client_id, changes in self.clients.items() if changes}
-        position = Position(self.next_offset, self.repeats.to_json())
+        position = Position(self.next_offset, self.repeats.to_json(), self.duplicates.to_json())
         return PartitionBatch(self.start, position, changed, smallest_body, log_start)
 
     def _of(self, client_id: str) -> ClientChanges:

@@ -5,7 +5,8 @@ Key = client id (UTF-8), so a client's records are ordered in one partition. A m
 `event`, and its value is a JSON array of offsets in the same partition.
 
 A *list record* stands for one record of each client in its key: NUL, the ids joined by NUL, NUL, and a number that
-makes the key hash to their partition. They all get its message; an acknowledgement has an array of offsets for each.
+makes the key hash to their partition. They all get its message; an acknowledgement has an array of offsets for each,
+and a `duplicates` event one for all.
 
 A message is identified by its offset. The packet id derives from it, so every gateway resends with the same id.
 """
@@ -61,6 +62,8 @@ class EventKind(StrEnum):
 
     A store that is rolled back and written again in other batches could otherwise keep them, and they would be late.
     """
+    DUPLICATES = "duplicates"
+    """The messages at these offsets are the router's duplicates (`contracts.duplicates`)."""
 
 
 ACKNOWLEDGEMENTS = (EventKind.ACKED, EventKind.RECEIVED)
@@ -245,6 +248,8 @@ def with_digest(message: Message, digest: bytes) -> Message:
 
 def _listed_offsets(kind: EventKind, value: bytes | None, count: int) -> list[tuple[int, ...]]:
     with suppress(msgspec.DecodeError, ValueError):
+        if kind is EventKind.DUPLICATES:
+            return [_OFFSETS.decode(value or b"")] * count
         if kind in ACKNOWLEDGEMENTS and len(found := _LISTED_OFFSETS.decode(value or b"")) == count:
             return found
     raise RecordError(f"an {EVENT} for a list is not an acknowledgement with offsets for each client")

@@ -65,5 +65,6 @@ for index = 1, (#KEYS - 2) / 3 do
     read(messages, ARGV[2 * index + 5]),
   }
 end
-local position = call('HMGET', KEYS[1], 'version', 'next', 'marks', 'repeats', 'repeats_at', 'unfinished_end')
+local position = call('HMGET', KEYS[1],
+  'version', 'next', 'marks', 'duplicates', 'repeats', 'repeats_at', 'unfinished_end')
 return {position, commands, queues}

@@ -322,7 +322,7 @@ class RedisStore(Store):
         begins, repeats = (batch.begins, batch.expected.repeats) if batch.expected else (_NONE, "")
         now = int(self._clock() * 1000)
         limits = self._limits
-        arguments: list[Any] = [begins, batch.position.next_offset, repeats, marks]
+        arguments: list[Any] = [begins, batch.position.next_offset, repeats, marks, batch.position.duplicates]
         arguments += [unfinished, json.dumps(list(clients))]
         arguments += [now, KEYS_VERSION, limits.messages or limits.cached, int(limits.messages is None)]
         arguments += [batch.log_start, now + SOON_MS]

@@ -12,19 +12,20 @@ from sluicemq.stores.stored_headers import shared_marker
 
 EMPTY_LINE = "{}"
 """In `seen`, it means the same as no line."""
-POSITION_FIELDS = ("next", "marks", "repeats", "repeats_at")
+POSITION_FIELDS = ("next", "marks", "duplicates", "repeats", "repeats_at")
 OVERFLOW_FIELDS = ("first", "last", "total", "unsettled", "shared_from", "owed_from", "spared_below")
 
 
 def decode_position(fields: list[bytes | None], seen: dict[str, str]) -> Position | None:
     """The values of `POSITION_FIELDS`, with some or all lines of `seen`."""
-    next_offset, marks, repeats, repeats_at = fields
+    next_offset, marks, duplicates, repeats, repeats_at = fields
     if next_offset is None or marks is None:
         return None
+    unflagged = (duplicates or b"").decode()
     if repeats and repeats_at == next_offset:  # a write has failed while it changed `seen`
-        return Position(int(next_offset), repeats.decode())
+        return Position(int(next_offset), repeats.decode(), unflagged)
     lines = {client_id: line for client_id, line in seen.items() if line != EMPTY_LINE}
-    return Position(int(next_offset), join_repeats(marks.decode(), lines))
+    return Position(int(next_offset), join_repeats(marks.decode(), lines), unflagged)
 
 
 def decode_overflow(fields: list[Any]) -> Overflow | None:

@@ -14,6 +14,7 @@ from typing import Any, override
 from sqlalchemy import (
     Connection,
     Engine,
+    Row,
     Select,
     Table,
     bindparam,
@@ -104,7 +105,7 @@ class SqlStore(Store):
                 return None
             seen = connection.execute(select(SEEN).filter_by(kafka_partition=partition))
             lines = {line.long_client_id or line.client_id: line.filters for line in seen}
-        return Position(stored.next_offset, join_repeats(stored.marks, lines))
+        return _position_of(stored, lines)
 
     @override
     def write(self, partition: int, batch: PartitionBatch) -> int:
@@ -174,7 +175,7 @@ class SqlStore(Store):
         for client_id in client_ids:
             key = client_key(client_id)
             seen = {client_id: lines[key]} if key in lines else {}
-            position = Position(stored.next_offset, join_repeats(stored.marks, seen)) if stored else None
+            position = _position_of(stored, seen) if stored else None
             messages, unread, shared = queues.get(key) or ([], (), ())
             found[client_id] = ClientBacklog(
                 messages, received[key], position, overflows.get(key), unread, shared
@@ -320,6 +321,10 @@ def _add_messages(connection: Connection, partition: int, batch: PartitionBatch,
     _execute(connection, insert(MESSAGES), added)
 
 
+def _position_of(row: Row[Any], seen: Mapping[str, str]) -> Position:
+    return Position(row.next_offset, join_repeats(row.marks, seen), row.duplicates)
+
+
 def _lock_position(connection: Connection, partition: int) -> int | None:
     """Lock the partition's position until the transaction ends, and return its next offset."""
     locked = select(POSITIONS.c.next_offset).filter_by(kafka_partition=partition).with_for_update()
@@ -329,7 +334,11 @@ def _lock_position(connection: Connection, partition: int) -> int | None:
 
 def _write_position(connection: Connection, partition: int, batch: PartitionBatch) -> None:
     marks, seen, unseen = batch.repeats_changes()
-    values = {"next_offset": batch.position.next_offset, "marks": marks}
+    values = {
+        "next_offset": batch.position.next_offset,
+        "marks": marks,
+        "duplicates": batch.position.duplicates,
+    }
     if batch.expected is not None:
         connection.execute(update(POSITIONS).filter_by(kafka_partition=partition).values(values))
     else:

@@ -13,6 +13,7 @@ POSITIONS = Table(
     Column("next_offset", BigInteger, nullable=False),
     Column("marks", Text, nullable=False),
     Column("dropped", BigInteger, nullable=False),
+    Column("duplicates", Text, nullable=False, server_default=""),
 )
 SEEN = Table(
     "persisted_seen",

@@ -13,7 +13,7 @@
 --       and its holders, then for each client its messages, received marks, expiries and overflow.
 --       All share one hash tag.
 -- ARGV: where the batch begins and ends (next offsets, '-' for none), the deduplication state at its beginning, marks,
---       the `unfinished_clients` that KEYS include ('' for none), all clients in KEYS (JSON),
+--       the unflagged duplicates, the `unfinished_clients` that KEYS include ('' for none), all clients in KEYS (JSON),
 --       now (ms), the version of the keys, the most messages of a client, whether that is only a cache (1 or 0),
 --       the log's first offset, the time before which an expiry is soon (ms),
 --       whether any message is added (1 or 0), the number of bodies, and each one's digest and content;
@@ -38,7 +38,8 @@ local function take()
   return ARGV[at]
 end
 
-local begins, ends, repeats, marks, included, clients = take(), take(), take(), take(), take(), take()
+local begins, ends, repeats, marks, duplicates = take(), take(), take(), take(), take()
+local included, clients = take(), take()
 local now, version, limit, is_cache, log_start = take(), take(), tonumber(take()), take() == '1', take()
 local soon, adds = take(), take() == '1'
 local position, seen, nothing, overflowing = KEYS[1], KEYS[2], KEYS[3], KEYS[4]
@@ -359,5 +360,6 @@ for line = at + 1, #ARGV, 2 do
   call('HSET', seen, ARGV[line], ARGV[line + 1])
 end
 local remaining = unfinished_end == ends and '' or clients
-call('HSET', position, 'next', ends, 'marks', marks, 'repeats', '', 'unfinished_clients', remaining)
+call('HSET', position, 'next', ends, 'marks', marks, 'duplicates', duplicates, 'repeats', '',
+  'unfinished_clients', remaining)
 return {'written', commands, drops}

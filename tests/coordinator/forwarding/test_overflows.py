@@ -6,6 +6,7 @@ from random import Random
 
 import pytest
 
+from coordinator.forwarding.backlogs import owed_messages
 from edge.gateway.connections.session_handle import SessionHandle
 from edge.gateway.matching.local import Subscription
 from edge.mqtt.packets import Publish, PubRel
@@ -363,10 +364,7 @@ async def test_a_connection_misses_nothing_and_the_rest_is_counted(client, seed,
 @pytest.mark.integration
 @pytest.mark.parametrize("is_cache", [True])
 @pytest.mark.parametrize("replay_lag", [-1, 3, 25])
-async def test_without_a_limit_each_visit_goes_on_where_the_last_has_ended(client, replay_lag, monkeypatch):
-    """The lag of 25 is longer than the look-back, so only the store's count reveals those duplicates."""
-    monkeypatch.setattr("coordinator.forwarding.searches._FIRST_SPAN", 1)
-    monkeypatch.setattr("coordinator.forwarding.searches._REPLAYED", 1)
+async def test_without_a_limit_each_visit_goes_on_where_the_last_has_ended(client, replay_lag):
     store, client.replay_lag = client.world.store, replay_lag
     client.publish(60, 2)
     for _ in range(4):
@@ -383,6 +381,77 @@ async def test_without_a_limit_each_visit_goes_on_where_the_last_has_ended(clien
     await client.drain()
     await client.leave()
     assert (await client.dropped(), store.lost["ttl"], store.backlog(0, "c").overflow) == (0, 0, None)
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("is_cache", [True])
+@pytest.mark.parametrize("is_trimmed", [False, True], ids=["before the overflow", "within it"])
+@pytest.mark.parametrize(
+    "companions", [("", ""), ("bd", "bd"), ("", "bd")], ids=["alone", "list", "new list"]
+)
+@pytest.mark.parametrize("flagger", ["nobody", "the forwarder", "its successor"])
+async def test_a_duplicate_of_a_deleted_message_is_not_delivered(client, is_trimmed, companions, flagger):
+    """It follows a message of another source, so no message in the rest of the log shows that it is one."""
+    world = client.world
+    world.companions = companions[0]
+    client.publish(1, 2)
+    if not is_trimmed:
+        world.event(EventKind.ACKED, 0)
+    start = len(world.log)
+    client.dispatch(1, 2)
+    world.companions = companions[1]
+    world.route(1, 2, first=0)
+    client.publish(2 * LIMIT, 2)
+    world.sink()
+    await world.run()
+    world.log_start = start
+    if flagger == "its successor":
+        world.move_partition()
+    if flagger != "nobody":
+        await client.look()
+        world.sink()
+        assert world.store.partition_position(0).duplicates == ""
+    if is_trimmed:
+        world.event(EventKind.ACKED, 0)
+    client.take(client.queued[:1])
+    await client.connect()
+    await client.drain()
+
+
+async def test_flags_are_written_again_only_if_they_may_be_lost(world):
+    world.route(2)
+    world.route(2, first=0)
+    await world.run()
+    for now in (0, 1, 2):
+        world.forwarders[0].tick(now)
+    assert len(world.log) == 5
+    world.log.pop()
+    world.forwarders[0].tick(60)
+    await world.run()
+    world.forwarders[0].tick(120)
+    world.sink()
+    assert (len(world.log), world.store.partition_position(0).duplicates) == (5, "")
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("is_cache", [True])
+@pytest.mark.parametrize("is_flagged", [False, True])
+async def test_a_backup_gets_the_owed_messages_without_duplicates(client, is_flagged, monkeypatch):
+    world = client.world
+    monkeypatch.setattr("coordinator.forwarding.backlogs.OffsetRangeReader", lambda *_: world._ranges)
+    client.publish(1)
+    world.event(EventKind.ACKED, 0)
+    client.dispatch(1)
+    world.route(1, first=0)
+    client.publish(LIMIT + 1)
+    if is_flagged:
+        await client.look()
+    world.sink()
+    overflow = world.store.backlog(0, "c").overflow
+    world.event(EventKind.CLEARED)
+    world.sink()
+    owed = owed_messages("unused", TOPICS.persisted, 0, "c", overflow, world.store.partition_position(0))
+    assert [message.value for message in owed] == client.queued[1:3]
 
 
 @pytest.mark.integration

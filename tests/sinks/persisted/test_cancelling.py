@@ -13,6 +13,7 @@ from sinks.outcomes import decode_outcome
 from sinks.persisted import folding
 from sinks.persisted.cancelling import cancel_acknowledged
 from sinks.persisted.folding import FoldTask, fold_partitions
+from sluicemq.contracts.duplicates import ALL_CLIENTS
 from sluicemq.contracts.persisted_log import PartitionFold
 from sluicemq.contracts.persisted_record import EVENT, EventKind, Message, decode_all
 from sluicemq.contracts.probe_record import is_answer
@@ -90,6 +91,9 @@ def random_log(rng: random.Random) -> list[Row]:
             rows.append(
                 event(offset, EventKind.DROPPED, rng.choice(recent)[0], rng.randrange(9), client=client)
             )
+        elif dice < 0.57:
+            flagged = sorted({at for at, _ in recent[-12:]})
+            rows.append(event(offset, EventKind.DUPLICATES, *flagged, client=ALL_CLIENTS))
         elif dice < 0.6:
             rows.append(marker(offset, max(0, sources[0] + rng.choice((-1, 0, 1, 1, 2)))))
             sources[0] += rng.choice((0, 1, 2, 2, 5))

@@ -162,12 +162,13 @@ class TestStore:
             fold.take(record)
             fold.repeats.is_repeat(1, 7, record.client_id, "é")
         fold.skip_to(9)
+        fold.duplicates.add([4])
         store.write(0, fold.batch())
-        whole = Position(9, fold.repeats.to_json())
+        whole = Position(9, fold.repeats.to_json(), fold.duplicates.to_json())
         assert store.partition_position(0) == whole
         position = store.backlog(0, "b").position
         assert position is not None
-        assert position.next_offset == 9
+        assert (position.next_offset, position.duplicates) == (9, whole.duplicates)
         marks, seen = split_repeats(whole.repeats)
         assert split_repeats(position.repeats) == (marks, {"b": seen["b"]})
         write(store, message(10, "c"))

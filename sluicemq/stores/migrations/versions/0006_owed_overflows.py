@@ -1,4 +1,4 @@
-"""Let a queue's trimmed messages stay owed (`sluicemq.contracts.overflow`).
+"""Let a queue's trimmed messages stay owed (`sluicemq.contracts.overflow`), without duplicates among them.
 
 Revision ID: 0006
 """
@@ -13,6 +13,7 @@ depends_on = None
 
 
 def upgrade() -> None:
-    """Add two columns. They are null in existing overflows, which a limit has made."""
+    """Add three columns. Those of existing overflows are null, because a limit has made them."""
     for name in ("owed_from", "spared_below"):
         op.add_column("persisted_overflow", sa.Column(name, sa.BigInteger))
+    op.add_column("persisted_position", sa.Column("duplicates", sa.Text, nullable=False, server_default=""))
