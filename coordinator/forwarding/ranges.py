@@ -1,5 +1,6 @@
 """Reads of `tbmq.msg.persisted` behind a forwarder's cursor."""
 
+import time
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from itertools import chain
@@ -23,6 +24,8 @@ from sluicemq.kafka_io.ranges import RangeReader
 _SCAN_BYTES = 8 << 20  # bounds the memory and the duration of one scan
 _FOLLOWED = 5_000  # records that are decoded before the caller can stop
 _SEARCHED = 50_000  # records in one turn of searches; each turn wastes about one fetch
+_STEP = 25  # records that a search decodes between pauses, in about 0.3 ms
+_PAUSE = 0.000_05  # seconds; enough for a waiting thread to wake up and take the GIL
 
 
 class OffsetRangeReader:
@@ -108,7 +111,7 @@ class OffsetRangeReader:
         count = size = 0
         try:
             for batch in self._ranges.batches(self._topic, partition, start, end):
-                for record in chain.from_iterable(_decode_wanted(batch, keys, waiting)):
+                for record in chain.from_iterable(_with_pauses(_decode_wanted(batch, keys, waiting))):
                     for search in waiting[record.client_id]:
                         scan = search.scan
                         if record.offset in scan.offsets and search not in satisfied and scan.take(record):
@@ -154,6 +157,14 @@ def _decode_wanted(
             continue
         if own := [record for record in _decode(message, wanted) if record.client_id in wanted]:
             yield own
+
+
+def _with_pauses[Item](items: Iterator[Item]) -> Iterator[Item]:
+    """For long work in a thread. Others would wait a whole switch interval after each of their system calls."""
+    for count, item in enumerate(items, 1):
+        yield item
+        if count % _STEP == 0:
+            time.sleep(_PAUSE)
 
 
 def _decode(message: KafkaMessage, wanted: Container[str]) -> Sequence[Message | Event]:
