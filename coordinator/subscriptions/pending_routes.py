@@ -31,7 +31,8 @@ from sluicemq.kafka_io.recipient_lists import NO_LISTS, RecipientLists
 _CACHED_TOPICS = 10_000  # headers that are reused until a route is added or removed
 SMALL_HEADER_BYTES = 4_096  # only these are cached, topic included, or the cache could take gigabytes
 _ROW_BYTES = len(route_rows("", "", [""]))
-_LISTED_BYTES = 16  # a short client id, and NUL as JSON spells it
+_SEPARATOR_BYTES = 6  # between the client ids of a list: NUL as JSON spells it
+_LISTED_BYTES = 10 + _SEPARATOR_BYTES  # with a short client id
 _CROWDED_SHARE = 0.75  # of the fullest filter's bytes; halving similar filters together saves fences
 
 Target = tuple[str, str]
@@ -158,6 +159,19 @@ class PendingRoutes:
         rows = self._by_age.get(partition)
         return min(version, rows[-1][0] + 1) if rows and rows[0][0] < version else 0
 
+    def next_versions(self) -> tuple[int, ...]:
+        """For each partition, the lowest version that would prune anything; 0 if none would."""
+        by_partition = map(self._by_age.get, range(max(self._by_age, default=-1) + 1))
+        return tuple(rows[0][0] + 1 if rows else 0 for rows in by_partition)
+
+    def header_bytes(self, filter: str) -> int:
+        """About what a filter's routes add to a header. It is far cheaper than encoding them."""
+        size = 0
+        for kind, nodes in self._targets.get(filter, {}).items():
+            each = _SEPARATOR_BYTES if self._is_listed(kind, nodes) else len(route_rows(filter, kind, [""]))
+            size += len(nodes) * each + len(route_rows("", "", ["".join(nodes)]))
+        return size
+
     def older_half(self, messages: Iterable[RoutedMessage]) -> list[int]:
         """For each partition, the version that prunes half of the routes that crowd these messages, rounded up.
 
@@ -240,7 +254,7 @@ class PendingRoutes:
     def _encode(self, matches: _Matches, room: int) -> list[bytes] | None:
         parts = []
         for filter, kind, nodes in matches:
-            is_listed = kind == DEVICE and len(nodes) >= self._lists.sharing.fewest_devices
+            is_listed = self._is_listed(kind, nodes)
             if len(nodes) * (_LISTED_BYTES if is_listed else len(filter) + _ROW_BYTES) > room:
                 return None  # without encoding, so that the work is bounded for any number of subscribers
             rows = self._rows.setdefault(filter, {})
@@ -249,6 +263,9 @@ class PendingRoutes:
             parts.append(rows[kind])
             room -= len(rows[kind]) + 1
         return parts if room > 0 else None
+
+    def _is_listed(self, kind: str, nodes: Collection[str]) -> bool:
+        return kind == DEVICE and len(nodes) >= self._lists.sharing.fewest_devices
 
     def _invalidate(self, filter: str) -> None:
         self._headers.clear()

@@ -11,18 +11,25 @@ from coordinator.subscriptions.state import SubscriptionState
 from sluicemq.contracts.link.port import Log, Result
 from sluicemq.contracts.link.subscriptions import (
     CheckClaim,
+    CheckCrowd,
     CheckSubscriptions,
     ClaimChecked,
+    CrowdChecked,
     Holder,
     LeftoversRemoved,
     RemoveLeftovers,
     SubscriptionsContradicted,
     key_batches,
 )
+from sluicemq.contracts.record_sizes import MIN_ROUTES_ROOM
 from sluicemq.contracts.shared_record import is_group
 from sluicemq.contracts.subscription_record import encode_headers
 
 _TOMBSTONES = 2_000  # in flight for one node, so that its restart does not block the event loop (I14)
+_CROWD_BYTES = MIN_ROUTES_ROOM - (
+    64 << 10
+)  # of one filter's pending routes; the rest is for the nodes' credits
+_EARLY_SHARE = 0.6  # of those; a rollover from here on often ends before anybody has to wait
 
 
 class SubscriptionRequests:
@@ -34,13 +41,16 @@ class SubscriptionRequests:
         logs: Logs,
         state: SubscriptionState,
         when_current: Callable[[Callable[[], None]], None],
+        request_table: Callable[[], None],
     ) -> None:
         """`when_current` calls back once `state` has all records that were durable at the time of the call."""
         self._peers = services.peers
         self._logs = logs
         self._state = state
         self._when_current = when_current
+        self._request_table = request_table
         services.on_query(CheckClaim, self._check_claim)
+        services.on_query(CheckCrowd, self._check_crowd)
         services.on_query(CheckSubscriptions, self._check_subscriptions)
         services.on_query(RemoveLeftovers, self._remove_leftovers)
 
@@ -57,6 +67,15 @@ class SubscriptionRequests:
                 return
             holders = {query.client_id: Holder.CLAIMANT, None: Holder.NOBODY}
             answer(ClaimChecked(holders.get(self._state.claims.holder(query.filter), Holder.OTHER)))
+
+        self._when_current(check)
+
+    def _check_crowd(self, _peer: Peer, query: CheckCrowd, answer: Answer) -> None:
+        def check() -> None:
+            size = self._state.pending.header_bytes(query.filter)
+            if size >= _EARLY_SHARE * _CROWD_BYTES:
+                self._request_table()
+            answer(CrowdChecked(is_full=size >= _CROWD_BYTES))
 
         self._when_current(check)
 

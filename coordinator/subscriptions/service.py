@@ -13,6 +13,7 @@ from coordinator.subscriptions.baseline import Baseline, read_baseline
 from coordinator.subscriptions.locations import Location
 from coordinator.subscriptions.requests import SubscriptionRequests
 from coordinator.subscriptions.state import SubscriptionState, compact_subscriptions, stamp_of
+from coordinator.subscriptions.table_requests import TableRequests
 from coordinator.subscriptions.tombstones import RecentTombstones
 from coordinator.subscriptions.view import SubscriptionView
 from sluicemq.kafka_io import Message
@@ -36,8 +37,9 @@ class SubscriptionService:
         starts = dict.fromkeys(range(self.partitions), 0)
         self.tail = LogTail(context.reader, self._topic, starts, self._take, compact_subscriptions)
         self._barrier = LogBarrier(self._kafka, self._topic, self.partitions, self.tail, _call_each)
+        self._table_requests = TableRequests(self._kafka, context.topics.router, self.pending)
         self._requests = SubscriptionRequests(
-            context.services, context.logs, self._state, self._barrier.enter
+            context.services, context.logs, self._state, self._barrier.enter, self._table_requests.request
         )
 
     @property
@@ -62,6 +64,7 @@ class SubscriptionService:
     async def stop(self) -> None:
         """Stop reading; waiting queries are not answered."""
         self._barrier.stop()
+        self._table_requests.stop()
         await asyncio.to_thread(self.tail.stop)
 
     def view(self, is_stopping: Callable[[], bool]) -> SubscriptionView:

@@ -4,7 +4,7 @@ import contextlib
 import logging
 import secrets
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -31,8 +31,7 @@ REFRESH_SECONDS = 2.0
 """How often the target topics are checked while a query runs."""
 _MANY_TOPICS = 2_000  # a check lists all topics, so a larger cluster is checked less often
 STALE_RECORDS = 10_000
-"""New subscription records that justify a new table early. From 17,000 matching routes on, a publish may not have
-room for them. Its coordinator then stops the query with a fence, which delays every client."""
+"""New subscription records that justify a new table early, because every coordinator keeps their routes until then."""
 BACKLOG_RECORDS = 1_000_000
 """A query that starts further behind needs a while to reach the markers at the log's end."""
 REMOVED_MS = 7 * 86_400_000
@@ -134,7 +133,7 @@ class Planner:
         self._survey = partial(survey_table, kafka, topics, snapshot_dir)
         self._source = RouteLog(kafka, topics.publishes)
         self._subscriptions = RouteLog(kafka, topics.subscriptions)
-        self._surveyed_records = 0
+        self._surveyed: Mapping[int, int] = {}
         self._removals: dict[str, int] = {}
         self._quarantine = frozenset[str]()
         self._exact_guard = False
@@ -210,15 +209,17 @@ class Planner:
         return has_returned or self._to_pause(plan.generation) != set(plan.generation.paused)
 
     def is_table_stale(self, *, is_resting: bool) -> bool:
-        """Whether many subscriptions have changed since the last plan; False if Kafka does not answer.
+        """Whether a coordinator wants a new table, or many subscriptions have changed since the last plan.
 
-        Just after a rollover it takes twice as many: the next one still costs less than a fence.
+        Just after a rollover it takes twice as many. False if Kafka does not answer.
         """
         needed = 2 * STALE_RECORDS if is_resting else STALE_RECORDS
         try:
-            return sum(self._subscriptions.ends().values()) - self._surveyed_records >= needed
+            ends = self._subscriptions.ends()
         except RouteTableError:
             return False
+        changes = sum(ends.values()) - sum(self._surveyed.values())
+        return changes >= needed or self._router_log.table_request.is_open(self._surveyed, ends)
 
     def is_current(self, plan: QueryPlan) -> bool:
         """Whether a successor would route exactly as this plan does; False if that is unknown."""
@@ -274,7 +275,7 @@ class Planner:
         ends = self._source_ends()
         survey = self._survey()
         self._metrics.surveyed(survey)
-        self._surveyed_records = sum(survey.versions.values())
+        self._surveyed = survey.versions
         offsets = self._retained(reached.offsets or starts, starts, "any target")
         self._removals = self._router_log.removals()
         suspects = self._quarantine | survey.topics | self._removed_after(epoch_ms() - REMOVED_MS)

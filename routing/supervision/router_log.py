@@ -1,4 +1,4 @@
-"""The router's position, hooks, generation numbers and announced removals of targets, in `tbmq.sys.router`."""
+"""The router's position, hooks and generation numbers, and what others ask of it, in `tbmq.sys.router`."""
 
 from contextlib import suppress
 
@@ -6,7 +6,17 @@ from routing.errors import CheckpointError
 from routing.supervision.generations import Position
 from sluicemq.contracts import typed_json
 from sluicemq.contracts.kafka_topics import KafkaTopics
-from sluicemq.contracts.router_record import CLAIMS, HOOKS_KEY, KEY, PARTITIONS, POSITIONS, REMOVALS, Removal
+from sluicemq.contracts.router_record import (
+    CLAIMS,
+    HOOKS_KEY,
+    KEY,
+    PARTITIONS,
+    POSITIONS,
+    REMOVALS,
+    TABLE_REQUEST_KEY,
+    Removal,
+    TableRequest,
+)
 from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.errors import RecordError
 from sluicemq.kafka_config.errors import KafkaNotReadyError
@@ -29,6 +39,8 @@ class RouterLog:
         self._removals: dict[str, int] = {}
         self._removals_end = 0
         self._hooks: bytes | None = None
+        self.table_request = TableRequest()
+        """The last one that `removals` has read."""
 
     def create(self) -> None:
         """Create the topic if it is missing. An operator deletes it to have the whole log routed again.
@@ -65,6 +77,9 @@ class RouterLog:
         for record in self._log.records(REMOVALS, start, end) if start < end else ():
             if record.key() == HOOKS_KEY:
                 self._hooks = record.value()
+            elif record.key() == TABLE_REQUEST_KEY:
+                with suppress(RecordError):
+                    self.table_request = typed_json.load(TableRequest, record.value() or b"", "a request")
             elif (key := record.key()) and (value := record.value()):
                 with suppress(RecordError, UnicodeDecodeError):
                     until_ms = typed_json.load(Removal, value, "a removal").until_ms

@@ -7,8 +7,9 @@ CLAIMS, POSITIONS, HEARTBEATS = PARTITIONS = range(3)
 """A claim has an empty value; its offset + 1 is the number of a new generation. The others are JSON (`typed_json`)."""
 KEY = b"router"
 REMOVALS = CLAIMS
-"""The partition of each `Removal`, and of the record with `HOOKS_KEY`."""
+"""The partition of each `Removal`, and of the records with these keys."""
 HOOKS_KEY = b"\0hooks"
+TABLE_REQUEST_KEY = b"\0table"
 
 STANDBY, STARTING, ROUTING, YIELDING = "standby", "starting", "routing", "yielding"
 """A router can take over; has the active role and is catching up; has caught up; is stopping, failing or stuck."""
@@ -41,6 +42,19 @@ class Removal:
 
     until_ms: int
     """The router pauses the topic until then. If it still exists afterwards, it gets its backlog."""
+
+
+@dataclass(frozen=True)
+class TableRequest:
+    """Asks for a rollover now. Unlike a fence, it stops no query."""
+
+    versions: tuple[int, ...] = ()
+    """By partition of `tbmq.client.subscriptions`, an offset that the table should reach."""
+
+    def is_open(self, table: Mapping[int, int], ends: Mapping[int, int]) -> bool:
+        """Whether a table with these versions lacks some of it. An offset beyond the log's `ends` is another log's."""
+        wanted = enumerate(self.versions)
+        return any(table.get(number, 0) < version <= ends.get(number, 0) for number, version in wanted)
 
 
 @dataclass(frozen=True)

@@ -4,6 +4,7 @@ import json
 
 from routing.supervision.survey import Survey
 from sluicemq.contracts.kafka_topics import KafkaTopics
+from sluicemq.contracts.router_record import TableRequest
 from sluicemq.kafka_io.metadata import Replicas
 from sluicemq.routes.errors import LogTruncatedError, RouteTableError
 
@@ -23,6 +24,7 @@ class FakeCluster:
         self.failing_surveys = 0
         self.routes, self.targets, self.removed = 1, {APP}, {}
         self.position, self.claims, self.versions = None, 0, {0: 0}
+        self.table_request = TableRequest()
         for name in (
             "planning.RouteLog",
             "planning.RouterLog",

@@ -31,7 +31,8 @@ def _waits_for_a_fenced_router(_scenario, run, violation):
 KNOWN_FAULTS = {
     "fence-restarts-router": KnownFault(
         "A message whose routes do not fit into a header restarts the router's query, and every client waits for "
-        "that. Nothing slows the subscribers, so restarts can follow one another.",
+        "that. A filter's budget does not hold back sessions that move, nor the sum of several filters or of a batch. "
+        "With `full_headers`, it holds back nobody in time.",
         (),  # It is rare. Seed 128 finds it at commit 0330539c.
         _waits_for_a_fenced_router,
     ),

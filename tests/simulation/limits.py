@@ -73,6 +73,12 @@ _SELDOM = {
         "sluicemq.kafka_io.drain_barrier:_DOWNLINKS_PER_ROUND": 1,
         "sluicemq.kafka_io.drain_barrier:UNKNOWN_PER_MARKER": 1,
     },
+    # The third new persistent subscriber of a filter waits for the router's next table.
+    "crowded_filters": {
+        "coordinator.subscriptions.requests:_CROWD_BYTES": 300,
+        "edge.gateway.subscriptions.crowds:_CREDIT_BYTES": 1,
+        "edge.gateway.subscriptions.crowds:_CHECKED_BYTES": 1,
+    },
 }
 """These slow all traffic down, so few seeds have them. The names are traits of those seeds."""
 _SELDOM_SHARE, _USEFUL_SHARE = 0.08, 0.6

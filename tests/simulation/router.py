@@ -1,5 +1,6 @@
 """The router job as a plain loop: generations that overlap, the real drain barrier, and a position in Kafka."""
 
+import math
 import threading
 import time
 from contextlib import closing, suppress
@@ -7,7 +8,15 @@ from contextlib import closing, suppress
 from routing.hooks.configuration import read_configuration
 from sluicemq.contracts import subscription_record, typed_json
 from sluicemq.contracts.kafka_topics import KafkaTopics
-from sluicemq.contracts.router_record import CLAIMS, KEY, POSITIONS, PositionRecord
+from sluicemq.contracts.router_record import (
+    CLAIMS,
+    KEY,
+    POSITIONS,
+    REMOVALS,
+    TABLE_REQUEST_KEY,
+    PositionRecord,
+    TableRequest,
+)
 from sluicemq.contracts.sharing import sharing_in
 from sluicemq.formats.errors import RecordError
 from sluicemq.kafka_config.errors import KafkaNotReadyError
@@ -30,6 +39,8 @@ _PLANNING = (0.2, 1.5)
 """Seconds from reading a table until its query writes."""
 _OVERLAP = (0.0, 1.5)
 _PROOF_SECONDS = 10.0
+_REFRESH_SECONDS = 2.0
+"""Between two looks at the coordinators' requests."""
 _CONSUMER = {"queued.min.messages": 1_000}
 _PRODUCER = {
     "enable.idempotence": False,
@@ -86,7 +97,7 @@ class Router:
                 self._announce()
                 self._current = self._start(self._stored_position())
                 ready()
-                while not self._current.ended.wait(self.rollover_seconds):
+                while self._await_rollover():
                     with suppress(KafkaException):
                         self._roll_over()
             time.sleep(1.0)
@@ -102,6 +113,26 @@ class Router:
             position = PositionRecord(current.plan.generation, offsets, table_versions=versions)
             self._append(POSITIONS, typed_json.dump(position))
         return proven
+
+    def _await_rollover(self):
+        """False if the generation ends first."""
+        left = self.rollover_seconds or math.inf
+        while not self._current.ended.wait(min(left, _REFRESH_SECONDS)):
+            left -= _REFRESH_SECONDS
+            if left <= 0 or self._is_table_requested():
+                return True
+        return False
+
+    def _is_table_requested(self):
+        """It looks into the broker first, so that seeds without requests pay nothing."""
+        entries = broker.partition(self._topics.router, REMOVALS).committed()
+        if not (requests := [entry.value for entry in entries if entry.key == TABLE_REQUEST_KEY]):
+            return False
+        table = dict(enumerate(self._current.plan.table.versions))
+        with suppress(KafkaException):
+            ends = self._offsets.ends(self._topics.subscriptions)
+            return typed_json.load(TableRequest, requests[-1], "a request").is_open(table, ends)
+        return False
 
     def _announce(self):
         if self._hooks and not self._has_announced:

@@ -81,9 +81,14 @@ class HistoryRoom:
         """A connection has ended, and its last change has been applied."""
         self._oldest.pop(connection, None)
 
+    def is_hurried(self, connection: Connection) -> bool:
+        """Whether the end of its connection, or a revocation, is behind a client's changes."""
+        core = connection.core
+        return core.state is State.CLOSED or core.is_draining or connection in self._revocations
+
     def _may_wait(self, connection: Connection) -> bool:
         core = connection.core
-        if core.state is State.CLOSED or core.is_draining or connection in self._revocations:
+        if self.is_hurried(connection):
             return False
         oldest = next((delivery.message.tag for delivery in core.session.outbound.unfinished()), None)
         known, since = self._oldest.get(connection, (None, 0.0))

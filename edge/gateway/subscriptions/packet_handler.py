@@ -24,6 +24,7 @@ from edge.gateway.subscriptions.authorization import (
     withhold_client_topics,
 )
 from edge.gateway.subscriptions.change_effects import Versions, held_versions
+from edge.gateway.subscriptions.crowds import crowd_joined
 from edge.gateway.subscriptions.exclusive import Exclusive, unwrapped
 from edge.gateway.subscriptions.floors import SubscriptionFloors
 from edge.gateway.subscriptions.history_room import HistoryRoom
@@ -64,6 +65,7 @@ class _Request:
     identifier: int | None = None
     by_administrator: bool = False
     floors_known: asyncio.Event | None = None
+    gets_suback: bool = False
 
 
 @dataclass(slots=True)
@@ -109,6 +111,7 @@ class PacketHandler:
         self._registry = registry
         self._retained = registry.retained
         self._writer = writer
+        self._crowds = writer.crowds
         self._exclusive = exclusive
         self._share_claims = share_claims
         self._denied = denied
@@ -138,6 +141,7 @@ class PacketHandler:
         identifier = next(iter(packet.properties.subscription_identifiers), None)
         reasons = [subscription.qos for subscription in wanted]
         request = _Request(filters, reasons, answer or (lambda _: None), wanted, identifier, by_administrator)
+        request.gets_suback = answer is not None and not by_administrator
         if answer and self._needs_floors(connection, filters):
             request.floors_known = self._floors.refresh()
         for span in slices(filters):
@@ -175,7 +179,7 @@ class PacketHandler:
         if all(self._only_repeats(connection, part) for part in parts):
             self._repeat_all(connection, parts, done)
             return None
-        return self._when_room(self._subscribe_now, connection, parts, done)
+        return self._when_room(self._subscribe_in_turn, connection, parts, done)
 
     def _when_room(
         self, handler: Handler[_Part], connection: Connection, parts: list[_Part], done: Done
@@ -196,6 +200,30 @@ class PacketHandler:
             return wait_first()
         return handler(connection, parts, done)
 
+    def _subscribe_in_turn(self, connection: Connection, parts: list[_Part], done: Done) -> Blocking:
+        """The wait for a crowd can be long, so it precedes the quotas and the claims."""
+
+        async def wait_first() -> None:
+            await self._await_crowds(connection, parts)
+            await _finished(self._subscribe_now(connection, parts, done))
+
+        if self._crowds.lacking_room(self._crowds_joined(connection, parts)):
+            return wait_first()
+        return self._subscribe_now(connection, parts, done)
+
+    async def _await_crowds(self, connection: Connection, parts: list[_Part]) -> None:
+        joined = list(self._crowds_joined(connection, parts))
+        await self._crowds.wait(joined, partial(self._room.is_hurried, connection))
+
+    def _crowds_joined(self, connection: Connection, parts: list[_Part]) -> Iterator[str]:
+        """Only a SUBACK can tell a client that its subscription begins late, so no other subscription waits."""
+        for part in parts:
+            for position, filter in part.accepted() if part.request.gets_suback else ():
+                wanted = part.request.subscriptions[position]
+                crowd = crowd_joined(filter, wanted.qos, is_persistent=connection.is_persistent)
+                if crowd and not self._is_repeat(connection, wanted, part.request):
+                    yield crowd
+
     def _subscribe_now(self, connection: Connection, parts: list[_Part], done: Done) -> Blocking:
         self._apply_quota(connection, [part for part in parts if not part.request.by_administrator])
         self._refuse_excess(connection, parts, ReasonCode.QUOTA_EXCEEDED)
@@ -212,6 +240,7 @@ class PacketHandler:
                 await known.wait()
             for part in parts:
                 part.reject(rejected)
+            await self._await_crowds(connection, parts)  # others may have taken the room meanwhile
             self._add_all(connection, parts, done)
 
         is_open = connection.core.state is not State.CLOSED

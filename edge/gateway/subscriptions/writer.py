@@ -7,10 +7,11 @@ from functools import partial
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.pending_records import PendingRecords
 from edge.gateway.connections.session_events import SessionEvents
+from edge.gateway.subscriptions.crowds import Crowds, crowd_joined
 from edge.gateway.subscriptions.work_queue import slices
 from edge.mqtt.states import State
 from sluicemq.contracts import subscription_record
-from sluicemq.contracts.link.port import FENCED, Done, Link, Log, Result
+from sluicemq.contracts.link.port import FENCED, Done, Link, Log, Result, call_each
 from sluicemq.contracts.link.subscriptions import checksum_of
 from sluicemq.contracts.session_event import (
     APPLICATION,
@@ -74,6 +75,8 @@ class SubscriptionWriter:
         self._link = link
         self._events = events
         self._in_flight = PendingRecords()
+        self.crowds = Crowds(link)
+        """It counts every record, also of those who do not wait for room."""
         self.ends: list[int] = []
         """By partition of the subscription log, the offset after this node's last durable record."""
         self._awaiting_history: dict[Connection, list[Callable[[], None]]] = {}
@@ -87,7 +90,12 @@ class SubscriptionWriter:
         online: bool = True,
     ) -> None:
         """Write a subscription's record."""
-        self._append(connection, subscription.filter, self._value(connection, subscription, online), done)
+        value = self._value(connection, subscription, online)
+        filter = subscription.filter
+        if crowd := crowd_joined(filter, subscription.qos, is_persistent=kind_of(connection) != NODE_KIND):
+            counted = self.crowds.add(crowd, len(connection.client_id) + len(filter))
+            done = partial(call_each, [counted, done])
+        self._append(connection, filter, value, done)
 
     def claim_group(self, connection: Connection, group: str, done: Done) -> None:
         """Write the claim that precedes a shared subscription's record."""

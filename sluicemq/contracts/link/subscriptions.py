@@ -62,6 +62,19 @@ class CheckClaim(Query[ClaimChecked], frozen=True):
     filter: str
 
 
+class CrowdChecked(Event, frozen=True):
+    """As of the end of the log."""
+
+    is_full: bool
+    """Whether further subscribers have to wait for the router's next table."""
+
+
+class CheckCrowd(Query[CrowdChecked], frozen=True):
+    """Whether the pending routes of a filter, without share prefix, leave room for more in a message's header."""
+
+    filter: str
+
+
 def key_batches(keys: Iterable[bytes]) -> Iterator[list[bytes]]:
     """Split keys into lists that each fit into a message."""
     batch = []

@@ -9,6 +9,7 @@ from routing.failures import Failure
 from routing.supervision.generations import Generation, Position
 from routing.supervision.metrics import RouterMetrics
 from routing.supervision.planning import Planner, QueryPlan
+from sluicemq.contracts.router_record import TableRequest
 from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.kafka_io.metadata import Replicas
 from tests.routing.fake_cluster import APP, HEALTHY, OFFLINE, TOPICS, FakeCluster, write_commit
@@ -221,3 +222,13 @@ def test_a_storm_of_subscriptions_cuts_the_rest_short(router, cluster, changes, 
     cluster.end = changes
     assert router.planner.is_table_stale(is_resting=False) == when_rested
     assert router.planner.is_table_stale(is_resting=True) == when_resting
+
+
+def test_a_request_for_a_table_causes_one_rollover_even_during_the_rest(router, cluster):
+    cluster.table_request = TableRequest((8,))
+    assert router.planner.is_table_stale(is_resting=True)
+    cluster.versions = {0: 8}
+    router.roll_over()
+    assert not router.planner.is_table_stale(is_resting=False)
+    cluster.table_request = TableRequest((cluster.end + 1, 5))  # No table of this log could satisfy it.
+    assert not router.planner.is_table_stale(is_resting=False)

@@ -8,7 +8,7 @@ from routing.errors import CheckpointError
 from routing.supervision.generations import Generation, Position
 from routing.supervision.router_log import RouterLog
 from sluicemq.contracts.kafka_topics import KafkaTopic
-from sluicemq.contracts.router_record import KEY, POSITIONS, REMOVALS
+from sluicemq.contracts.router_record import KEY, POSITIONS, REMOVALS, TABLE_REQUEST_KEY, TableRequest
 from sluicemq.contracts.wall_clock import epoch_ms
 from tests.routing.broker import Broker
 
@@ -35,6 +35,11 @@ def test_routers_create_and_share_the_topic(kafka, topics):
         broker.flush()
         first.claim()
         assert first.removals() == second.removals() == {"downlink": until_ms}
+
+    for value in (b'{"versions":[0,8]}', b"junk"):
+        broker.producer.produce(topics.router, value, TABLE_REQUEST_KEY, REMOVALS)
+        broker.flush()
+        assert (first.removals(), first.table_request) == ({"downlink": 5}, TableRequest((0, 8)))
 
     ahead_ms = epoch_ms() + 86_400_000  # the writer's clock
     broker.producer.produce(

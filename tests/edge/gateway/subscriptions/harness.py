@@ -89,7 +89,7 @@ class FakeCoordinator:
 
     def restart(self):
         self.services, self.is_behind, self.waiting = Services(), False, []
-        self._requests = SubscriptionRequests(self.services, self, self.state, self._when_current)
+        self._requests = SubscriptionRequests(self.services, self, self.state, self._when_current, Mock())
         self.services.on_query(
             GetPublishEnds,
             lambda _peer, _query, answer: self._when_current(lambda: answer(PublishEnds(self.ends))),

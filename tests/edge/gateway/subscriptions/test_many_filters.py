@@ -64,7 +64,7 @@ class FakeGateway:
         self.local, self.deduplication = CountingSubscriptions(), DeduplicationOffsets()
         self.coordinator, self.state = FakeCoordinator(), SubscriptionState(Counters())
         services = self.coordinator.services
-        SubscriptionRequests(services, None, self.state, lambda callback: callback())
+        SubscriptionRequests(services, None, self.state, lambda callback: callback(), lambda: None)
         services.on_query(PrepareShare, self.prepare)
         services.on_query(GetPublishEnds, lambda _, __, answer: answer(PublishEnds((0,))))
         link = FakeLink(services)
