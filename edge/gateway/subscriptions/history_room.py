@@ -35,17 +35,28 @@ class HistoryRoom:
         self._oldest: dict[Connection, tuple[object, float]] = {}
         """For a client that has waited: the offset of its oldest unfinished delivery, and since when it is that."""
         self._revocations: Counter[Connection] = Counter()
-        self._log_throttle = LogThrottle(_LOG_SECONDS)
+        self._refusals_throttle = LogThrottle(_LOG_SECONDS)
+        self._delays_throttle = LogThrottle(_LOG_SECONDS)
 
     def lacking(self, connection: Connection, wanted: Versions) -> list[str]:
         """The filters that cannot change to these versions now."""
         before = held_versions(self._registry, connection, wanted)
         return unfitting(self._registry, connection, before, wanted)
 
+    def slow(self, connection: Connection, history: SubscriptionHistory, done: Done) -> None:
+        """Call back after a delay that grows with the history, until its changes go as fast as they come."""
+        excess = (history.size / _MAX_BYTES - _SLOWED_SHARE) / (1 - _SLOWED_SHARE)
+        if excess > 0:
+            self._log_delay(connection)
+            asyncio.get_running_loop().call_later(_LONGEST_DELAY * min(excess, 1), done)
+        else:
+            done()
+
     async def wait(self, connection: Connection, wanted: Versions) -> None:
         """Wait until nothing is `lacking`, or there is no hope of that."""
         size = _size(connection)
         while size and self._may_wait(connection):
+            self._log_delay(connection)
             await asyncio.sleep(_CHECK_SECONDS)
             has_shrunk = _size(connection) < size
             size = _size(connection)
@@ -56,7 +67,7 @@ class HistoryRoom:
         """The filters that are `lacking`. They are counted and logged as refused."""
         refused = self.lacking(connection, wanted)
         self._counters.subscriptions_over_quota += len(refused)
-        if refused and self._log_throttle.allows(time.monotonic()):
+        if refused and self._refusals_throttle.allows(time.monotonic()):
             log.warning(
                 "Refused a change of client %r to its subscription %r: its queued messages may predate too many"
                 " others. It can try again once it has acknowledged those messages",
@@ -85,6 +96,15 @@ class HistoryRoom:
         """Whether the end of its connection, or a revocation, is behind a client's changes."""
         core = connection.core
         return core.state is State.CLOSED or core.is_draining or connection in self._revocations
+
+    def _log_delay(self, connection: Connection) -> None:
+        if self._delays_throttle.allows(time.monotonic()):
+            log.warning(
+                "Slowing the subscription changes of client %r: its session keeps each one for two minutes, and"
+                " until its queued messages are acknowledged. Many filters change faster in one packet",
+                connection.client_id[:200],
+                extra={"client": connection.client_id},
+            )
 
     def _may_wait(self, connection: Connection) -> bool:
         core = connection.core
@@ -116,15 +136,6 @@ def unfitting(registry: Registry, connection: Connection, before: Versions, afte
 def has_plenty(connection: Connection) -> bool:
     """Whether its history is far from slowing the client."""
     return _size(connection) < _MAX_BYTES * _SLOWED_SHARE / 2
-
-
-def slowed(history: SubscriptionHistory, done: Done) -> None:
-    """Call back after a delay that grows with the history, until its changes go as fast as they come."""
-    excess = (history.size / _MAX_BYTES - _SLOWED_SHARE) / (1 - _SLOWED_SHARE)
-    if excess > 0:
-        asyncio.get_running_loop().call_later(_LONGEST_DELAY * min(excess, 1), done)
-    else:
-        done()
 
 
 def _size(connection: Connection) -> int:

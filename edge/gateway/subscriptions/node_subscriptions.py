@@ -78,8 +78,8 @@ class NodeSubscriptions:
         denied = DeniedFilters(config.denied_filters, config.denied_reason)
         self._floors = SubscriptionFloors(link, offsets)
         self._barrier = barrier
-        self._transitions = Transitions(registry, writer, self._floors, barrier)
         self._room = HistoryRoom(registry, context.counters)
+        self._transitions = Transitions(registry, writer, self._floors, barrier, self._room)
         self._packets = PacketHandler(
             self._queues,
             registry,

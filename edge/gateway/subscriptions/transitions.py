@@ -31,11 +31,13 @@ class Transitions:
         writer: SubscriptionWriter,
         floors: SubscriptionFloors,
         barrier: QueueBarrier,
+        room: history_room.HistoryRoom,
     ) -> None:
         self._registry = registry
         self._writer = writer
         self._floors = floors
         self._barrier = barrier
+        self._room = room
         self._timers: dict[Connection, asyncio.TimerHandle] = {}
 
     def begin(self, connection: Connection, before: Versions, *, is_revoked: bool) -> Callable[[Done], None]:
@@ -77,14 +79,14 @@ class Transitions:
         is_stored = any(effect.is_stored for effect in kept)
         if is_stored:
             history.store()
-        return partial(self._finish, history, change, is_stored)
+        return partial(self._finish, connection, history, change, is_stored)
 
     def resume(self, connection: Connection, done: Done) -> None:
         """Finish the transitions that the session's last connection left open."""
         if (history := connection.history) is not None:
             self._adopt(connection, history)
         if history is not None and history.changes[-1].end is None:
-            self._finish(history, history.changes[-1], True, done)
+            self._finish(connection, history, history.changes[-1], True, done)
         else:
             done()
 
@@ -93,9 +95,16 @@ class Transitions:
         if (timer := self._timers.pop(connection, None)) is not None:
             timer.cancel()
 
-    def _finish(self, history: SubscriptionHistory, change: Change, is_stored: bool, done: Done) -> None:
+    def _finish(
+        self,
+        connection: Connection,
+        history: SubscriptionHistory,
+        change: Change,
+        is_stored: bool,
+        done: Done,
+    ) -> None:
         version = tuple(self._writer.ends)
-        answer = partial(history_room.slowed, history, done)
+        answer = partial(self._room.slow, connection, history, done)
 
         def refreshed() -> None:
             history.end(change, self._registry.offsets.floors(), version)

@@ -144,7 +144,7 @@ async def test_a_queue_is_sent_as_it_was_routed_after_hundreds_of_changes(connec
 
 @pytest.mark.parametrize("kind", PERSISTENT)
 async def test_changes_are_slowed_and_then_refused_until_the_queue_is_read(
-    connected, publish, client_id, monkeypatch
+    connected, publish, client_id, monkeypatch, caplog
 ):
     monkeypatch.setattr(history_room, "_MAX_BYTES", 4_000)
     for module in (history, history_room, transitions):
@@ -159,6 +159,7 @@ async def test_changes_are_slowed_and_then_refused_until_the_queue_is_read(
         assert reasons[:2] == [1, 2]
         assert ReasonCode.QUOTA_EXCEEDED in reasons[-2:]
         assert clock() - began_at > 5
+        assert f"Slowing the subscription changes of client {client_id!r}" in caplog.text
         assert await client.change(("ending", None)) == [ReasonCode.IMPLEMENTATION_SPECIFIC_ERROR]
         assert await client.change(("unrelated", 1), ("unrelated", None)) == [1, 0]
 
