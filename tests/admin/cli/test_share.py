@@ -9,6 +9,7 @@ from admin.cli.main import app
 from admin.kafka_topics import topic_administration
 from admin.share_entities import compare
 from sluicemq.contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.contracts.topic_overrides import TopicOverrides
 from sluicemq.identity.shared_subscriptions import SharedSubscription
 from tests.admin.cli.identity_command import Command, Result
 from tests.conftest import LiveKafka
@@ -71,7 +72,9 @@ def test_create_list_remove(kafka: LiveKafka, unique: Callable[[str], str]) -> N
     assert run(app, made).exit_code == 0
     assert run(app, ["share", "create", "a_b", *where]).exit_code == 0
     with topic_administration(kafka.bootstrap) as administration:
-        assert administration.existing([wanted.name]) == [wanted]
+        assert administration.existing([wanted.name]) == [
+            TopicOverrides.parse("flush.messages=1").apply(wanted)
+        ]
     listed = run(app, ["share", "list", *where]).output
     assert "a/+/#" in listed
     assert KafkaTopics(prefix).application_share("a_b")[:20] in listed

@@ -168,6 +168,8 @@ async def test_a_deletion_outlasts_any_number_of_later_ones_and_costs_no_other_t
             await asyncio.sleep(5)
             for name in (topic, f"{topic}/other"):
                 await moved.publish(name, retain=True)
+            # A view that forgets the deletion only after the late message has come needs no search.
+            await asyncio.sleep(IN_TRANSIT)
     assert await stored() == []
     await moved.subscribe(f"{topic}/+", qos=1)
     assert await moved.payloads() == ["unlocked"]

@@ -23,6 +23,7 @@ HANDLED = {
     "coordinator/forwarding/group.py": 1,
     "coordinator/background_reads.py": 2,
     "coordinator/intake/consumers.py": 1,
+    "coordinator/publishing/value_searches.py": 1,
     "coordinator/shares/commits.py": 1,
     "edge/gateway/access/identity_watcher.py": 1,
     "edge/gateway/access/retried_access.py": 1,
