@@ -357,6 +357,15 @@ class TestRetained:
         client.receive(0, retain=True)
         assert run.found() == []
 
+    @pytest.mark.parametrize(("resends", "found"), [(2, []), (3, [(RETAINED, 0)])])
+    def test_each_copy_of_a_value_that_was_in_flight_can_be_resent_once(self, resends, found):
+        run = Run(1, retained=(0,))
+        client = (
+            run.client(at=150).receive(0, retain=True).change("t", 1, 151).receive(0, retain=True).leave(153)
+        )
+        client.connect(160).receive(*[0] * resends, retain=True, dup=True).receive(1, 2, 3, 4)
+        assert run.found() == found
+
     def test_a_later_copy_does_not_take_the_only_subscribe_of_an_earlier_one(self):
         run = Run(retained=(0, 2))
         client = run.client(at=199).receive(0, retain=True).receive(1).leave(203)

@@ -186,11 +186,7 @@ def _check_copies(
         if copies
         else []
     )
-    latest: dict[int, Copy] = {}
-    repeats = []
-    for copy in copies:
-        earlier, latest[copy.arrival.number] = latest.get(copy.arrival.number), copy
-        repeats.append((copy.arrival, resent_to(evidence, subscriber, earlier, copy) if earlier else []))
+    repeats = _with_resends(evidence, subscriber, copies)
     answered: dict[_Place, list[_Place]] = {}
     for arrival, causes in sorted(
         repeats, key=lambda repeat: (repeat[0].qos == 1, bool(repeat[1]))
@@ -213,6 +209,22 @@ def _check_copies(
                 causes.append(Cause.of_failure(Excuse.READ_AGAIN, failure, whom, 1))
         unasked = f"the copy of {value.described} for {session.receiver(arrival)} answers no SUBSCRIBE"
         yield case.violated(unasked).unless(*causes)
+
+
+def _with_resends(
+    evidence: Evidence, subscriber: Subscriber, copies: Sequence[Copy]
+) -> Iterator[tuple[Arrival, list[Cause]]]:
+    """Each arrival, and why it can be a resend. Several copies of one value can be in flight, and each can come again once."""
+    not_resent: dict[int, list[Copy]] = {}
+    for copy in copies:
+        of_value = not_resent.setdefault(copy.arrival.number, [])
+        causes: list[Cause] = []
+        for index in reversed(range(len(of_value))):
+            if causes := resent_to(evidence, subscriber, of_value[index], copy):
+                del of_value[index]
+                break
+        of_value.append(copy)
+        yield copy.arrival, causes
 
 
 def _assign(places: list[_Place], taken: dict[_Place, list[_Place]], tried: set[_Place]) -> bool:
