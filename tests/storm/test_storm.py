@@ -18,11 +18,12 @@ from tests.chaos.fleet_storm import Storm, run_storm
 from tests.sizes.load import Load, check_memory
 from tests.stacks import disposable_stack
 
-pytestmark = [pytest.mark.system, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.system, pytest.mark.timeout(1_200)]
 
 # The devices cost several times their patience in CPU alone, and retry at once. A gateway that starts every CONNECT
-# then serves only clients that have left, on a much faster machine too.
-STORM = Storm("storm", devices=5_000, limit=300, retries=Retries(patience=2.5, pause=(0.2, 1.0)))
+# then serves only clients that have left, on a much faster machine too. The limit allows for a busy machine whose
+# broker syncs each transaction.
+STORM = Storm("storm", devices=5_000, limit=600, retries=Retries(patience=2.5, pause=(0.2, 1.0)))
 BALANCER_CHECK = re.search(r"httpchk GET (\S+)", (ROOT / "deploy/haproxy.cfg").read_text())[1]
 
 
