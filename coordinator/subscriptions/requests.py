@@ -26,9 +26,8 @@ from sluicemq.contracts.shared_record import is_group
 from sluicemq.contracts.subscription_record import encode_headers
 
 _TOMBSTONES = 2_000  # in flight for one node, so that its restart does not block the event loop (I14)
-_CROWD_BYTES = MIN_ROUTES_ROOM - (
-    64 << 10
-)  # of one filter's pending routes; the rest is for the nodes' credits
+_CREDITS_BYTES = 64 << 10  # of a header, for the routes that nodes add on credit
+_CROWD_BYTES = MIN_ROUTES_ROOM - _CREDITS_BYTES  # of one filter's pending routes
 _EARLY_SHARE = 0.6  # of those; a rollover from here on often ends before anybody has to wait
 
 
