@@ -55,7 +55,9 @@ class Forgetful(Subscriber):
     def _receive(self, packet):
         super()._receive(packet)
         may_forget = self._context.is_roaming and packet.qos == 1 and len(self._forgotten) < _MOST_FORGOTTEN
-        if may_forget and self._choice.random() < _FORGETTING:
+        # The client has already written the PUBACKs of the messages that it has read together with the CONNACK.
+        is_acknowledged = self.client is None
+        if may_forget and self._choice.random() < _FORGETTING and not is_acknowledged:
             self._forgotten.append(packet.packet_id)
             self._session.arrivals[-1] = replace(self._session.arrivals[-1], is_forgotten=True)
             self._record(f"forgets the PUBACK id={packet.packet_id}")
