@@ -214,7 +214,7 @@ def _check_copies(
 def _with_resends(
     evidence: Evidence, subscriber: Subscriber, copies: Sequence[Copy]
 ) -> Iterator[tuple[Arrival, list[Cause]]]:
-    """Each arrival, and why it can be a resend. Several copies of one value can be in flight, and each can come again once."""
+    """Each arrival, and why it can be a resend. Each of a value's copies in flight can come again once."""
     not_resent: dict[int, list[Copy]] = {}
     for copy in copies:
         of_value = not_resent.setdefault(copy.arrival.number, [])
