@@ -64,7 +64,7 @@ def commit(brokers, monkeypatch):
         partitions={TOPICS.subscriptions: 4},
     )
     ownership = SimpleNamespace(census=Census(1), removals=Removals(600_000), contested={"waiting": None})
-    owned = SimpleNamespace(number=0, next_offset=7, ownership=ownership, deferred=[])
+    owned = SimpleNamespace(number=0, next_offset=7, confirmed_at_ms=0, ownership=ownership, deferred=[])
     with (
         closing(new_consumer(kafka)) as group,
         closing(Transactions(context, Mock(), Mock())) as work,
