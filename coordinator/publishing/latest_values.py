@@ -55,9 +55,8 @@ class LatestValues:
             in_hooks = awaited.messages(since)
         else:
             self._catch_up()
-            in_hooks = self._retained.awaited.messages(
-                since
-            )  # first: a value is stored before it leaves them
+            # The hooks come first, because a value is stored before it leaves them.
+            in_hooks = self._retained.awaited.messages(since)
             stored = {topic: record for topic in since if (record := quota.winner(topic))}
             stored |= self._searches.forgotten(
                 {topic: since[topic] for topic in since.keys() - stored.keys()}
