@@ -59,7 +59,7 @@ class Coordinator:
         self.retained = RetainedService(context)
         publishing = self.publishing = PublishingService(context, subscriptions, self.retained)
         self.delayed = Scheduler(context, publishing.batch_publisher)
-        self.application_shares = ApplicationShares(context, subscriptions.groups)
+        self.application_shares = ApplicationShares(context, subscriptions)
         sessions = self.sessions = SessionsService(context, subscriptions, publishing, self.forwarding)
         self.intake = Intake(context, subscriptions, publishing)
         self.retained.reviews.is_responsible = self.intake.has_first_partition
@@ -153,9 +153,9 @@ class Coordinator:
         deadline = time.monotonic() + _HEAD_START
         for worker in (self.sessions.owner.worker, self.sessions.dispatcher.worker):
             await asyncio.to_thread(worker.loaded.wait, deadline - time.monotonic())
-        self.delayed.worker.start()
         try:
             await self.retained.start()
+            self.delayed.worker.start()  # an overdue message must replace no newer value
             await self.publishing.count_delayed()
             if used := self.retained.view.used_offsets():
                 await self._check_offsets(used)

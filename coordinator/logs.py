@@ -34,10 +34,10 @@ class Logs:
         self._appender = appender
         self._topics = {
             Log.SESSION_EVENTS: topics.session_requests,
+            Log.ANNOUNCEMENTS: topics.session_requests,
             Log.SUBSCRIPTIONS: topics.subscriptions,
             Log.ACKNOWLEDGEMENTS: topics.persisted,
             Log.DISCARDS: topics.persisted,
-            Log.RETURNED_SHARES: topics.shares,
             Log.COMMAND_ANSWERS: topics.command_answers,
             Log.STATES: topics.states,
             Log.HISTORY: topics.historical,

@@ -7,14 +7,18 @@ from functools import partial
 from itertools import groupby
 from typing import NamedTuple
 
+from pyroaring import BitMap64
+
 from coordinator.forwarding import searches
 from coordinator.forwarding.backlog import Backlog, Room, decode_stored
 from coordinator.forwarding.ranges import OffsetRangeReader
+from coordinator.forwarding.searches import RunningSearch
+from sluicemq.contracts.duplicates import UnflaggedDuplicates
 from sluicemq.contracts.overflow import Overflow
 from sluicemq.contracts.partitioner import partition_of
-from sluicemq.contracts.persisted_log import has_offset, is_shared
-from sluicemq.contracts.persisted_record import Message, encode_key
-from sluicemq.kafka_io import KafkaError, KafkaException
+from sluicemq.contracts.persisted_log import Position, has_offset, is_shared
+from sluicemq.contracts.persisted_record import Event, EventKind, Message, encode_key
+from sluicemq.kafka_io import Kafka, KafkaError, KafkaException
 from sluicemq.stores.port import PAGE_BYTES, ClientBacklog, Store
 
 _OFFSET_BYTES = 24  # in the three lists of a queue
@@ -31,7 +35,7 @@ class Queue(NamedTuple):
     shared: Sequence[int]
     """In a member's queue, those of them that come from a share group."""
     overflow: Overflow | None = None
-    """What the store's limit has trimmed. The log may still have it."""
+    """What the store has trimmed. The log may still have it."""
 
 
 class Backlogs:
@@ -82,15 +86,19 @@ class Backlogs:
 
     def trimmed_shares(self, key: str, overflow: Overflow) -> Sequence[int]:
         """The offsets of the unfinished shared messages in a member's overflow."""
-        return self._search(key, partial(searches.unfinished, key, overflow.shared, is_shared))
+        return self._search(key, partial(searches.unfinished, key, overflow.shared, is_wanted=is_shared))
 
     def cleared_shares(self, key: str, offsets: range) -> Sequence[int]:
         """Those of the unfinished shared messages that the end of a member's session has cleared."""
         return self._search(key, partial(searches.cleared, key, offsets))
 
-    def unsettled(self, key: str, overflow: Overflow) -> Sequence[int]:
-        """Those of an overflow's messages that have not been given up."""
-        return self._search(key, partial(searches.unsettled, key, overflow))
+    def search_unsettled(self, key: str, overflow: Overflow) -> RunningSearch[BitMap64]:
+        """Begin to search for those of an overflow's messages that have not been given up."""
+        return RunningSearch(searches.unsettled(key, overflow, self._ranges.end(self._partition(key))))
+
+    def advance(self, search: RunningSearch[BitMap64]) -> None:
+        """Read the next slice of the log for a search that is not done."""
+        self._ranges.advance(self._partition(search.scan.key), [search], search.scan.offsets.start)
 
     def cancel(self) -> None:
         """Make the current read and all later ones fail."""
@@ -100,10 +108,11 @@ class Backlogs:
         """Disconnect. No read may be in progress."""
         self._ranges.stop()
 
-    def _search(self, key: str, up_to: Callable[[int], searches.Search[Sequence[int]]]) -> Sequence[int]:
-        partition = self._partition(key)
-        [offsets] = self._ranges.search(partition, [up_to(self._ranges.end(partition))])
-        return offsets
+    def _search(self, key: str, up_to: Callable[[int], searches.Search[BitMap64]]) -> Sequence[int]:
+        search = RunningSearch(up_to(self._ranges.end(self._partition(key))))
+        while not search.is_done:
+            self.advance(search)
+        return array("q", search.result)
 
     def _partition(self, key: str) -> int:
         return partition_of(encode_key(key), self._partitions)
@@ -125,6 +134,26 @@ def complete_from_log(
     if stored is not None and stored.next_offset > begin:
         text = f"Retention has deleted records of partition {partition} while they were being read"
         raise KafkaException(KafkaError(KafkaError.OFFSET_OUT_OF_RANGE, text))
+
+
+def owed_messages(
+    kafka: Kafka, topic: str, partition: int, key: str, overflow: Overflow, position: Position
+) -> Iterator[Message]:
+    """For a backup: an overflow's owed messages that are unfinished as of a position, cleared or not."""
+    ranges = OffsetRangeReader(kafka, topic)
+    search = RunningSearch(searches.owed(key, overflow, position.next_offset))
+    if not search.is_done:
+        take = search.scan.take
+        search.scan = search.scan._replace(take=lambda record: not _is_clearing(record) and take(record))
+    while not search.is_done:
+        ranges.advance(partition, [search], search.scan.offsets.start)
+    if owed := search.result - UnflaggedDuplicates(position.duplicates).of(key):
+        records = ranges.follow(partition, key, owed.min(), owed.max() + 1)
+        yield from (record for record in records if isinstance(record, Message) and record.offset in owed)
+
+
+def _is_clearing(record: Message | Event) -> bool:
+    return isinstance(record, Event) and record.kind is EventKind.CLEARED
 
 
 def _size_of(backlog: ClientBacklog) -> int:

@@ -19,7 +19,7 @@ _SLOT_BYTES = 64  # the id in the key, and the due time
 
 def delayed_bytes(message: InboundMessage) -> int:
     """About the size of a message's record in `tbmq.msg.delayed`."""
-    return record_bytes(message.topic.encode(), message.payload, message.headers) + _SLOT_BYTES
+    return message.record_bytes + _SLOT_BYTES
 
 
 class DelayedQuota:
@@ -61,9 +61,9 @@ class DelayedQuota:
         """Whether this many more messages fit, with this total size."""
         return fits(self.waiting + count, self._limit) and fits(self._bytes + size, self._max_bytes)
 
-    def admits(self, message: InboundMessage) -> bool:
-        """`has_room` for a message that may arrive before the log is loaded; raises `StillLoadingError`."""
-        if self.allowance.is_loading:
+    def admits(self, message: InboundMessage, *, can_wait: bool = True) -> bool:
+        """`has_room` for a message. While the log is loading, `can_wait` allows `StillLoadingError`."""
+        if self.allowance.is_loading and can_wait:
             self.allowance.spend(delayed_bytes(message))
             return True
         return self.has_room(1, delayed_bytes(message))

@@ -4,14 +4,13 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from coordinator.publishing.delayed_publisher import DelayedSlot
-from coordinator.subscriptions.pending_routes import Positions
 from coordinator.subscriptions.route_headers import Header
 from sluicemq.contracts.hooked_record import HookedRecord
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.link.port import InboundMessage
 from sluicemq.contracts.ordering import TopicPartitioner
-from sluicemq.contracts.publish_record import encode_headers, routes_version_header
-from sluicemq.contracts.retained_record import subscriptions_header
+from sluicemq.contracts.publish_record import encode_headers
+from sluicemq.contracts.retained_record import Acceptance
 from sluicemq.formats.headers import ROUTES, WILL, Headers
 
 
@@ -25,6 +24,7 @@ class HookedMessage(InboundMessage):
         super().__init__(
             record.topic, record.payload, record.qos, record.retain, encode_headers(record), record.client_id
         )
+        self.accepted = hooked.result.accepted
         self.source = hooked.source
         self.stamp = hooked.result.stamp
         """Set if it is to be retained."""
@@ -35,20 +35,12 @@ class Prepared(NamedTuple):
 
     message: InboundMessage
     routes: Header | None = None
-    subscriptions_read: Header | None = None
-    """Set if it is to be retained: how far the subscription log had been read for `routes`."""
+    accepted: Acceptance | None = None
+    """Set if it replaces its topic's retained value. If the quota has cleared its RETAIN, it deletes that value."""
     slot: DelayedSlot | None = None
     """Set if it goes to `tbmq.msg.delayed`."""
     version: Sequence[Header] = ()
     """`PendingRoutes.version` for `routes`."""
-
-
-def without_routes(message: InboundMessage, waiting_since: Positions) -> Prepared:
-    """A message that has waited until the router's table had the subscriptions before these positions."""
-    read = subscriptions_header(waiting_since) if message.retain else None
-    return Prepared(
-        message, None, read, version=[routes_version_header(waiting_since)] if message.qos else ()
-    )
 
 
 class PublishRecords:
@@ -74,6 +66,6 @@ class PublishRecords:
         return self._publishes, key, [*headers, routes] if routes else headers, self._partition(key)
 
 
-def retained_headers(headers: Headers, subscriptions_read: Header) -> Headers:
+def retained_headers(headers: Headers, accepted: Acceptance) -> Headers:
     """The headers of a publish's retained record, except for its id."""
-    return [*(header for header in headers if header[0] not in (WILL, ROUTES)), subscriptions_read]
+    return [*(header for header in headers if header[0] not in (WILL, ROUTES)), accepted.header]

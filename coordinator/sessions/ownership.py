@@ -65,7 +65,6 @@ from sluicemq.contracts.presence_record import (
     RESUMED,
     TYPE_CHANGED,
     UNKNOWN,
-    PresenceChange,
 )
 from sluicemq.contracts.session_census import Census
 from sluicemq.contracts.session_event import (
@@ -85,11 +84,13 @@ from sluicemq.contracts.session_event import (
     DisconnectWanted,
     ExchangesChanged,
     Granted,
+    GroupsWritten,
     LoginChecked,
     LoginCheckRequested,
     QueuedLate,
     Rejected,
     SessionEvent,
+    SharesAnnounced,
     SharesDeclined,
     Subscribed,
     Subscription,
@@ -102,7 +103,6 @@ from sluicemq.contracts.session_record import (
     KeyPart,
     Part,
     PendingReturn,
-    PresencePart,
     ReturnPart,
     SessionPart,
     SessionRecord,
@@ -115,6 +115,7 @@ from sluicemq.contracts.session_record import (
     subscription_key,
 )
 from sluicemq.contracts.shared_record import is_group
+from sluicemq.contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND
 from sluicemq.contracts.will_record import Will
 
 QUOTA_EXCEEDED = 0x97
@@ -146,9 +147,11 @@ class Ownership:
         quotas: Quotas | None = None,
         *,
         has_presence: bool = False,
+        has_applications: Callable[[str], bool] = lambda _group: False,
     ) -> None:
         """`quotas` is None without session limits."""
         self._quotas = quotas
+        self._has_applications = has_applications
         self._applications = 0
         self._sessions = SessionRecords()
         self._subscriptions = SessionSubscriptions()
@@ -162,7 +165,7 @@ class Ownership:
         self._progress: dict[str, Progress] = {}
         """The positions of persistent applications."""
         self._wills = StoredWills()
-        self.presence = Presence(is_enabled=has_presence)
+        self._presence = Presence(is_enabled=has_presence)
         self.removals = Removals(removal_delay_ms)
         """Applications whose Kafka topic is to be removed."""
         self._leftovers = Leftovers(removal_delay_ms)
@@ -217,10 +220,6 @@ class Ownership:
         elif isinstance(part, WillPart):
             self._wills.restore(
                 client_id, part.connection, record if isinstance(record, StoredWill) else None
-            )
-        elif isinstance(part, PresencePart):
-            self.presence.restore(
-                client_id, part.sequence, record if isinstance(record, PresenceChange) else None
             )
         elif part is None:
             self._restore_session(client_id, record if isinstance(record, SessionRecord) else None)
@@ -338,6 +337,8 @@ class Ownership:
         return self._store(client_id, replace(self._sessions[client_id], refused=refused))
 
     def _ended(self, client_id: str, event: ConnectionEnded, now_ms: int) -> Iterator[Effect]:
+        if event.queue_floor is not None and not self._is_of_session(client_id, event.connection):
+            yield from self.returns.ended_late(client_id, event.connection, event.queue_floor)
         session = self._sessions.get(client_id)
         if session is None or session.state == OFFLINE:
             return
@@ -374,9 +375,7 @@ class Ownership:
                 yield self._store(client_id, replace(self._sessions[client_id], history=event.history))
             held = self._subscriptions.to_change(client_id)
             for subscription in event.subscriptions:
-                before = held.get(subscription.filter)
                 held[subscription.filter] = subscription
-                yield from self.returns.replaced(client_id, before)
                 yield Store(subscription_key(client_id, subscription.filter), subscription, can_wait=True)
 
     def _unsubscribed(self, client_id: str, event: Unsubscribed, _now_ms: int) -> Iterator[Effect]:
@@ -384,11 +383,20 @@ class Ownership:
             held = self._subscriptions.of(client_id)
             for filter in event.filters:
                 if (before := held.pop(filter, None)) is not None:
-                    yield from self.returns.replaced(client_id, before)
+                    yield from self.returns.removed(client_id, before)
                     yield Store(subscription_key(client_id, filter), None, can_wait=True)
                     # `repair` may have undone the node's tombstone.
                     if self._sessions[client_id].state == OFFLINE:
                         yield Unsubscribe(client_id, filter)
+
+    def _groups_written(self, client_id: str, event: GroupsWritten, _now_ms: int) -> Iterator[Effect]:
+        """A lost node can have put its client back into groups that the session has left, or has ended in."""
+        if self._is_of_session(client_id, event.connection) and self._sessions[client_id].state == CONNECTED:
+            return
+        held = self._subscriptions.of(client_id)
+        if left := [group for group in event.groups if group not in held]:
+            yield from (Unsubscribe(client_id, group) for group in left)
+            yield from self.returns.queued_late(client_id, QueuedLate(()))
 
     def _exchanges_changed(self, client_id: str, event: ExchangesChanged, _now_ms: int) -> Iterator[Effect]:
         if not self._is_of_session(client_id, event.connection):
@@ -417,6 +425,11 @@ class Ownership:
         if self._is_of_session(client_id, event.connection):
             yield from self.returns.declined(client_id, event)
 
+    def _announced(self, client_id: str, event: SharesAnnounced, _now_ms: int) -> Iterator[Effect]:
+        if self._is_of_session(client_id, event.connection):
+            stored = self._store(client_id, replace(self._sessions[client_id], announced=event.ranges))
+            yield replace(stored, can_wait=True)
+
     def _queued_late(self, client_id: str, event: QueuedLate, _now_ms: int) -> Iterator[Effect]:
         return self.returns.queued_late(client_id, event)
 
@@ -437,9 +450,9 @@ class Ownership:
         elif event.action == CHANGE:
             held = self._subscriptions.to_change(client_id)
             earlier = list(held.values())
-            yield from changed(client_id, session, held, event)
+            yield from changed(client_id, session, held, event, self._has_applications)
             for before in earlier:
-                yield from self.returns.replaced(client_id, before)
+                yield from self.returns.removed(client_id, before)
         elif event.action == CLEAR and session.state == OFFLINE:
             yield from self._end(client_id, _known_sent(session), DELETED, now_ms)
             yield reply(event, DONE)
@@ -464,9 +477,7 @@ class Ownership:
     def next_deadline_ms(self) -> int | None:
         """When `expire` may have something to do; None for never."""
         deadlines = [self._expiries[0][0]] if self._expiries else []
-        others = (
-            timers.next_deadline_ms for timers in (self.removals, self._leftovers, self._wills, self.presence)
-        )
+        others = (timers.next_deadline_ms for timers in (self.removals, self._leftovers, self._wills))
         return min([*deadlines, *(at for at in others if at is not None)], default=None)
 
     def expire(self, now_ms: int, most: int = 1_000) -> list[Effect]:
@@ -474,7 +485,6 @@ class Ownership:
         effects: list[Effect] = [
             *self.removals.due(now_ms, self.returns),
             *self._wills.due(now_ms, most, MOST_WILL_BYTES),
-            *self.presence.due(now_ms, most, MOST_WILL_BYTES),
         ]
         leftovers = (
             (client_id, self._sessions.get(client_id)) for client_id in self._leftovers.due(now_ms, most)
@@ -560,7 +570,7 @@ class Ownership:
     def _disconnected(self, client_id: str, reason: str, now_ms: int) -> Iterable[Effect]:
         """The presence of a connection's end."""
         session = self._sessions[client_id]
-        return self.presence.changed(client_id, session, presence_record.OFFLINE, reason, now_ms)
+        return self._presence.changed(client_id, session, presence_record.OFFLINE, reason, now_ms)
 
     def _release_lost(self, client_id: str, now_ms: int) -> Iterator[Effect]:
         session = self._sessions[client_id]
@@ -588,8 +598,8 @@ class Ownership:
             if pending is None:
                 yield stored
             yield from self._settle_will(client_id, offline, pending.at_ms if pending else now_ms)
-            if sent is None and session.client_type != APPLICATION:  # whose groups need not know
-                yield from self._leave_groups(client_id, session.node)
+            if sent is None:
+                yield from self._leave_groups(client_id, session)
         else:
             yield from self._end(client_id, sent, DELETED if session.is_cleared else EXPIRED, now_ms)
         if pending is not None:
@@ -631,7 +641,7 @@ class Ownership:
             is_sent_unknown=session is not None and session.is_sent_unknown,
             packet_ids=() if session is None else session.packet_ids,
             has_left_group=session is not None and session.has_left_group,
-            has_lowered_qos=session is not None and session.has_lowered_qos,
+            announced=() if session is None else session.announced,
             history=None if session is None else session.history,
             will=carried_will,
             subject=connect.subject,
@@ -640,7 +650,7 @@ class Ownership:
         )
         yield self._store(client_id, granted)
         reason = NEW_SESSION if session is None else RESUMED
-        yield from self.presence.changed(client_id, granted, presence_record.ONLINE, reason, now_ms)
+        yield from self._presence.changed(client_id, granted, presence_record.ONLINE, reason, now_ms)
         if granted.is_persistent and granted.client_type == APPLICATION:
             yield from self.removals.cancel(client_id)
         if not self.returns.waits_for_clearing(client_id):
@@ -671,7 +681,7 @@ class Ownership:
             application=self._progress.get(client_id),
             packet_ids=session.packet_ids,
             history=session.history,
-            left_groups_below_qos_2=self.returns.may_have_messages(client_id) and not session.has_lowered_qos,
+            announced=session.announced,
         )
         return Answer(session.node, client_id, answer)
 
@@ -686,11 +696,12 @@ class Ownership:
         else:
             yield self._wills.wait(client_id, stored, due_at_ms)
 
-    def _leave_groups(self, client_id: str, node: str) -> Iterator[Effect]:
+    def _leave_groups(self, client_id: str, session: SessionRecord) -> Iterator[Effect]:
         """Mark a client as offline in its share groups, because its node could not."""
+        kind = APPLICATION_KIND if session.client_type == APPLICATION else DEVICE_KIND
         for subscription in self.subscriptions(client_id):
             if is_group(subscription.filter):
-                yield Subscribe(client_id, node, subscription)
+                yield Subscribe(client_id, session.node, subscription, kind)
 
     def _end(
         self, client_id: str, sent: tuple[int, ...] | None, reason: str, now_ms: int
@@ -699,7 +710,7 @@ class Ownership:
         session = self._sessions[client_id]
         yield from self._wills.publish(client_id, session.connection)  # [MQTT-3.1.2-8]
         if session.is_persistent:
-            yield from self.presence.changed(client_id, session, presence_record.ENDED, reason, now_ms)
+            yield from self._presence.changed(client_id, session, presence_record.ENDED, reason, now_ms)
         yield from self.returns.ended(client_id, sent)
         for filter in self._subscriptions.pop(client_id):
             yield Unsubscribe(client_id, filter)
@@ -793,9 +804,11 @@ _APPLIERS: dict[type, Callable[[Ownership, str, Any, int], Iterator[Effect]]] = 
     ConnectionEnded: Ownership._ended,
     Subscribed: Ownership._subscribed,
     Unsubscribed: Ownership._unsubscribed,
+    GroupsWritten: Ownership._groups_written,
     ExchangesChanged: Ownership._exchanges_changed,
     ApplicationProgress: Ownership._progressed,
     SharesDeclined: Ownership._declined,
+    SharesAnnounced: Ownership._announced,
     QueuedLate: Ownership._queued_late,
     CommandGiven: Ownership._commanded,
 }

@@ -14,9 +14,10 @@ from coordinator.subscriptions.tombstones import RecentTombstones
 from sluicemq.contracts import removal_record, session_event, session_record
 from sluicemq.contracts.kafka_topics import KafkaTopics
 from sluicemq.contracts.session_census import Census
-from sluicemq.contracts.session_event import ConnectionEnded, ConnectRequested, SessionEvent
+from sluicemq.contracts.session_event import APPLICATION, ConnectionEnded, ConnectRequested, SessionEvent
 from sluicemq.contracts.shared_record import is_group
 from sluicemq.contracts.subscription_record import SEPARATOR
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.errors import RecordError
 from sluicemq.kafka_io import Message
 from sluicemq.kafka_io.batches import draining
@@ -39,6 +40,8 @@ class OwnedPartition:
         self.records = ownership.records
         self.next_offset = takeover.resume_offset(takeover.committed.offset, may_replay=False)
         """The first event that has not been applied."""
+        self.confirmed_at_ms = epoch_ms()
+        """When this owner last proved that it has the partition: its load, or the start of its latest commit."""
         self.losses: dict[Process, Loss] = {}
         self.deferred: list[Effect] = []
         self._tombstones_seen = 0
@@ -90,7 +93,9 @@ class OwnedPartition:
             event.connection for _, event in events if type(event) is ConnectionEnded and event.expiry is None
         }
         for client_id, event in events:
-            if type(event) is ConnectRequested and event.connection in withdrawn:
+            if type(event) is ConnectRequested and (
+                event.connection in withdrawn or self._would_lose_queue(client_id, event)
+            ):
                 effects.append(rejection(client_id, event, _SERVER_UNAVAILABLE))
             else:
                 effects += self.ownership.apply(client_id, event, now_ms, others)
@@ -114,6 +119,16 @@ class OwnedPartition:
         deferred = self.deferred
         self.deferred = []
         return without_superseded([*deferred, *effects])
+
+    def _would_lose_queue(self, client_id: str, event: ConnectRequested) -> bool:
+        if (
+            client_id not in self.ownership.removals.deleting
+            or event.client_type != APPLICATION
+            or not event.expiry
+        ):
+            return False
+        log.warning("Refused %r, because Kafka has yet to confirm the deletion of its old topic", client_id)
+        return True
 
     def _decode(self, records: Sequence[Message]) -> Iterator[tuple[str, SessionEvent]]:
         for message in records:

@@ -74,8 +74,8 @@ class Transactions:
         self._removal = TopicRemoval(kafka, topics)
         self._deferred: Producer | None = None
 
-    def commit(self, batch: GroupBatch[OwnedPartition], decided: Decided, decided_at: float) -> float:
-        """Write the effects that were decided at `decided_at` (by `time.monotonic`).
+    def commit(self, batch: GroupBatch[OwnedPartition], decided: Decided) -> float:
+        """Write the effects.
 
         Returns:
             The seconds for which presence delayed the transaction.
@@ -83,20 +83,19 @@ class Transactions:
         Raises:
             KafkaException, KafkaNotReadyError: The outcome is unknown; reload the partitions.
         """
-        for owned, some in decided:
-            for client_id in self._removal.remove(some, decided_at):
-                some.append(owned.ownership.removals.queue(client_id, epoch_ms()))
+        doomed = self._removal.prepare(decided)
         effects = [effect for _, some in decided for effect in some if type(effect) is not PublishPresence]
-        has_presence = len(effects) < sum(len(some) for _, some in decided)
-        self._plain.write(effects)
-        responses = [response for effect in effects for response in self._responses(effect)]
+        changes = [effect.change for _, some in decided for effect in some if type(effect) is PublishPresence]
+        now_ms = epoch_ms()
+        self._plain.write(effects, max(owned.confirmed_at_ms for owned, _ in decided))
+        responses = [response for effect in effects for response in self._responses(effect, now_ms)]
         unavailable = self._destinations.unavailable(topic for topic, _, _ in responses)
         sent = [response for response in responses if response[0].name not in unavailable]
         returns = [effect for effect in effects if isinstance(effect, Return)]
         wills = [effect for effect in effects if isinstance(effect, PublishWill)]
         prepared = self._wills.prepare(wills) if wills else None
         began_at = time.monotonic()
-        presence = self._presence.prepare(decided) if has_presence else None
+        presence = self._presence.prepare(changes) if changes else None
         delay = time.monotonic() - began_at
 
         def write(transaction: Transaction) -> None:
@@ -117,10 +116,14 @@ class Transactions:
                 self._presence.write(transaction, presence)
 
         batch.commit([self._offset(owned) for owned, _ in decided], write)
+        for owned, _ in decided:
+            owned.confirmed_at_ms = now_ms
         self._count(returns)
         for topic, key, value in responses:
             if topic.name in unavailable:
                 self._defer(topic.name, key, value)
+        if doomed:
+            self._removal.delete(doomed)
         return delay
 
     def close(self) -> None:
@@ -179,11 +182,12 @@ class Transactions:
             key = effect.client_id.encode()
             transaction.produce(self._topics.removed_applications, value, key, partition=partition)
 
-    def _responses(self, effect: Effect) -> Iterator[_Response]:
+    def _responses(self, effect: Effect, now_ms: int) -> Iterator[_Response]:
         topics = self._topics
         if isinstance(effect, Answer):
             topic = node_topic(topics, effect.node, KafkaTopics.session_responses)
-            for answer in parts_of(effect.answer):
+            whole = replace(effect.answer, at_ms=now_ms) if type(effect.answer) is Granted else effect.answer
+            for answer in parts_of(whole):
                 yield topic, effect.client_id.encode(), session_event.encode(answer)
         elif isinstance(effect, Disconnect):
             topic = node_topic(topics, effect.node, KafkaTopics.disconnects)
@@ -211,8 +215,6 @@ def parts_of(answer: SessionAnswer) -> list[SessionAnswer]:
     if not isinstance(answer, Granted) or not answer.subscriptions:
         return [answer]
     portions = list(portions_of(answer.subscriptions))
-    partial = [
-        replace(answer, subscriptions=portion, inbound=(), sent=(), application=None, is_partial=True)
-        for portion in portions[:-1]
-    ]
+    bare = replace(answer, inbound=(), sent=(), application=None, history=None, is_partial=True)
+    partial = [replace(bare, subscriptions=portion) for portion in portions[:-1]]
     return [*partial, replace(answer, subscriptions=portions[-1])]

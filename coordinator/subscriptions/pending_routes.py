@@ -16,12 +16,12 @@ there may need it; at worst, the node drops a record.
 
 import math
 from collections import Counter, deque
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Container, Iterable, Iterator, Sequence
 
 from sluicemq.contracts.kafka_topics import application_suffix
 from sluicemq.contracts.publish_record import RouteHit, join_route_rows, route_rows, routes_version_header
 from sluicemq.contracts.record_sizes import MIN_ROUTES_ROOM
-from sluicemq.contracts.route_table import APP, DEVICE, NODE, NODE0, takes
+from sluicemq.contracts.route_table import APP, DEVICE, NODE, NODE0, gets_record
 from sluicemq.formats.headers import Headers
 from sluicemq.formats.mount_points import TENANT_TOPIC_PREFIX
 from sluicemq.formats.system_topics import SYSTEM_PREFIX
@@ -31,37 +31,22 @@ from sluicemq.kafka_io.recipient_lists import NO_LISTS, RecipientLists
 _CACHED_TOPICS = 10_000  # headers that are reused until a route is added or removed
 SMALL_HEADER_BYTES = 4_096  # only these are cached, topic included, or the cache could take gigabytes
 _ROW_BYTES = len(route_rows("", "", [""]))
-_LISTED_BYTES = 16  # a short client id, and NUL as JSON spells it
-_MOST_OVERTAKING = 10_000  # half of what `RecentSubscriptions` remembers
+_SEPARATOR_BYTES = 6  # between the client ids of a list: NUL as JSON spells it
+_LISTED_BYTES = 10 + _SEPARATOR_BYTES  # with a short client id
+_CROWDED_SHARE = 0.75  # of the fullest filter's bytes; halving similar filters together saves fences
 
 Target = tuple[str, str]
 """(kind, node id or client id), as in sluicemq.contracts.route_table."""
-Positions = Mapping[int, int]
-"""An offset for each partition of the subscription log."""
+RoutedMessage = tuple[str, int, bool]
+"""(topic, QoS, whether it is retained)."""
+_Matches = Iterator[tuple[str, str, Collection[str]]]
+"""(filter, kind, targets)."""
 _SYSTEM_ROOTS = (SYSTEM_PREFIX, TENANT_TOPIC_PREFIX)
 """Presence is published under both."""
 
 
 class RoutesTooLargeError(Exception):
-    """The matching routes take more than the message's record has room for, so it must wait until some are pruned."""
-
-    def __init__(self, positions: Positions, oldest: Positions) -> None:
-        """The log had been read up to `positions`, and its pending routes began at `oldest`."""
-        super().__init__("the pending routes do not fit into the record")
-        self.positions = positions
-        self._oldest = oldest
-
-    def may_omit_routes(self, waiting_since: Positions, *, is_retained: bool) -> bool:
-        """Whether a message that began to wait at these positions may be written without any routes.
-
-        It is owed only to the subscriptions before them. If it also waited for later ones, a steady stream of new
-        subscribers would hold it for ever. But those must still learn of a retained value, which works only while
-        their coordinators remember them.
-        """
-        if any(offset < waiting_since.get(partition, 0) for partition, offset in self._oldest.items()):
-            return False
-        overtaking = sum(self.positions.values()) - sum(waiting_since.values())
-        return not is_retained or overtaking <= _MOST_OVERTAKING
+    """The matching routes do not fit into the message's record. `RoutePruner.make_room` ends that."""
 
 
 class PendingRoutes:
@@ -73,13 +58,12 @@ class PendingRoutes:
         self._targets: dict[str, dict[str, dict[str, int]]] = {}
         self._rows: dict[str, dict[str, bytes]] = {}  # the same, encoded on demand
         self._shapes: Counter[Shape] = Counter()
+        self._held: Counter[tuple[str, Target]] = Counter()
         # partition -> (offset, filter, target), ascending
         self._by_age: dict[int, deque[tuple[int, str, Target]]] = {}
-        self._headers: dict[tuple[str, bool], tuple[str, bytes] | None] = {}
+        self._headers: dict[tuple[str, bool, bool], tuple[str, bytes] | None] = {}
         self.bypassing = 0
         """How many subscriptions in the cluster bypass their session's log."""
-        self.on_too_large: Callable[[], None] | None = None
-        """Called whenever a message has to wait, or go on waiting, for its routes to be pruned."""
         self._positions: dict[int, int] = {}
         self._version: Headers = []
         self._count = 0
@@ -89,11 +73,6 @@ class PendingRoutes:
 
     def __len__(self) -> int:
         return self._count
-
-    @property
-    def positions(self) -> Positions:
-        """How far the subscription log has been applied."""
-        return dict(self._positions)
 
     @property
     def adds_headers(self) -> bool:
@@ -133,6 +112,24 @@ class PendingRoutes:
         nodes[node] = offset
         self._by_age.setdefault(partition, deque()).append((offset, filter, (kind, node)))
 
+    def hold(self, partition: int, offset: int, filter: str, target: Target) -> None:
+        """`add` a route that the log has lost by mistake. No table will have it, so it is not pruned."""
+        self._held[filter, target] += 1
+        self.add(partition, offset, filter, target[1], target[0])
+
+    def release(self, partition: int, offset: int, filter: str, target: Target) -> None:
+        """End a `hold`, because the log is right again from this offset on."""
+        if (holds := self._held.pop((filter, target), 0)) > 1:
+            self._held[filter, target] = holds - 1
+        self.add(partition, offset, filter, target[1], target[0])
+
+    def drop_held(self) -> None:
+        """The last resort, if the held routes alone do not fit into a record."""
+        for filter, (kind, node) in self._held:
+            if node in self._targets.get(filter, {}).get(kind, ()):
+                self._drop(filter, kind, node)
+        self._held.clear()
+
     def end(self, client_id: str, filter: str) -> None:
         """Forget the routes to this client alone: its subscription to this filter has ended, or is replaced."""
         targets = self._targets.get(filter, {})
@@ -162,18 +159,50 @@ class PendingRoutes:
         rows = self._by_age.get(partition)
         return min(version, rows[-1][0] + 1) if rows and rows[0][0] < version else 0
 
+    def next_versions(self) -> tuple[int, ...]:
+        """For each partition, the lowest version that would prune anything; 0 if none would."""
+        by_partition = map(self._by_age.get, range(max(self._by_age, default=-1) + 1))
+        return tuple(rows[0][0] + 1 if rows else 0 for rows in by_partition)
+
+    def header_bytes(self, filter: str) -> int:
+        """About what a filter's routes add to a header. It is far cheaper than encoding them."""
+        size = 0
+        for kind, nodes in self._targets.get(filter, {}).items():
+            each = _SEPARATOR_BYTES if self._is_listed(kind, nodes) else len(route_rows(filter, kind, [""]))
+            size += len(nodes) * each + len(route_rows("", "", ["".join(nodes)]))
+        return size
+
+    def older_half(self, messages: Iterable[RoutedMessage]) -> list[int]:
+        """For each partition, the version that prunes half of the routes that crowd these messages, rounded up.
+
+        Only the filters with the most bytes count. Another one may have a route that is newer than the router's table,
+        and a fence for that would stop the router without making room.
+        """
+        matching = {(filter, kind) for message in messages for filter, kind, _ in self._matching(*message)}
+        rows = list(self._prunable_rows(matching))
+        sizes: Counter[str] = Counter()
+        for _, _, filter, node in rows:
+            sizes[filter] += _ROW_BYTES + len(filter) + len(node)
+        crowded_bytes = _CROWDED_SHARE * max(sizes.values(), default=0)
+        offsets: list[list[int]] = [[] for _ in range(max(self._by_age, default=-1) + 1)]
+        for partition, offset, filter, _ in rows:
+            if sizes[filter] >= crowded_bytes:
+                offsets[partition].append(offset)
+        return [crowd[(len(crowd) - 1) // 2] + 1 if crowd else 0 for crowd in offsets]
+
     def prune(self, partition: int, version: int, most: float = math.inf) -> None:
         """Forget what the router's table holds: up to `most` of the partition's routes before this offset."""
         rows = self._by_age.get(partition, ())
         while rows and rows[0][0] < version and most > 0:
             most -= 1
             offset, filter, (kind, node) = rows.popleft()
-            # Else it has ended, or a newer record of the same route follows.
-            if self._targets.get(filter, {}).get(kind, {}).get(node) == offset:
+            if self._is_prunable(offset, filter, kind, node):
                 self._drop(filter, kind, node)
         self.snapshot()
 
-    def header(self, topic: str, qos: int, room: int = MIN_ROUTES_ROOM) -> tuple[str, bytes] | None:
+    def header(
+        self, topic: str, qos: int, room: int = MIN_ROUTES_ROOM, *, is_retained: bool = False
+    ) -> tuple[str, bytes] | None:
         """The `routes` header of a message; None if no route matches.
 
         Raises:
@@ -181,15 +210,12 @@ class PendingRoutes:
         """
         if not self._targets:
             return None
-        asked = topic, qos > 0
+        asked = topic, qos > 0, is_retained
         if asked in self._headers:
             return self._headers[asked]
-        parts = self._encode(topic, qos, room)
+        parts = self._encode(self._matching(topic, qos, is_retained), room)
         if parts is None:
-            if self.on_too_large is not None:
-                self.on_too_large()
-            oldest = {partition: rows[0][0] for partition, rows in self._by_age.items() if rows}
-            raise RoutesTooLargeError(self.positions, oldest)
+            raise RoutesTooLargeError
         header = join_route_rows(parts) if parts else None
         if len(topic) + (len(header[1]) if header else 0) <= SMALL_HEADER_BYTES:
             if len(self._headers) >= _CACHED_TOPICS:
@@ -197,26 +223,38 @@ class PendingRoutes:
             self._headers[asked] = header
         return header
 
-    def match(self, topic: str, qos: int) -> list[RouteHit]:
-        """The routes that a message takes at its QoS."""
+    def match(self, topic: str, qos: int, *, is_retained: bool = False) -> list[RouteHit]:
+        """The routes that get a message."""
         return [
             RouteHit(filter, node, kind)
-            for filter, kind, nodes in self._matching(topic, qos)
+            for filter, kind, nodes in self._matching(topic, qos, is_retained)
             for node in nodes
         ]
 
-    def _matching(self, topic: str, qos: int) -> Iterator[tuple[str, str, Collection[str]]]:
+    def _matching(self, topic: str, qos: int, is_retained: bool) -> _Matches:
         for filter in candidate_keys(topic, self._shapes):
             kinds = self._targets.get(filter, {})
             for kind, targets in kinds.items():
                 nodes = sorted(targets.keys() - kinds.get(NODE, ())) if kind == NODE0 else targets
-                if nodes and takes(kind, qos):
+                if nodes and gets_record(kind, qos, is_retained=is_retained):
                     yield filter, kind, nodes
 
-    def _encode(self, topic: str, qos: int, room: int) -> list[bytes] | None:
+    def _prunable_rows(self, matching: Container[tuple[str, str]]) -> Iterator[tuple[int, int, str, str]]:
+        """(partition, offset, filter, node) for the routes of these (filter, kind)s."""
+        for partition, rows in self._by_age.items():
+            for offset, filter, (kind, node) in rows:
+                if (filter, kind) in matching and self._is_prunable(offset, filter, kind, node):
+                    yield partition, offset, filter, node
+
+    def _is_prunable(self, offset: int, filter: str, kind: str, node: str) -> bool:
+        # It may have ended, or a newer record of the same route may follow.
+        is_newest = self._targets.get(filter, {}).get(kind, {}).get(node) == offset
+        return is_newest and (filter, (kind, node)) not in self._held
+
+    def _encode(self, matches: _Matches, room: int) -> list[bytes] | None:
         parts = []
-        for filter, kind, nodes in self._matching(topic, qos):
-            is_listed = kind == DEVICE and len(nodes) >= self._lists.sharing.fewest_devices
+        for filter, kind, nodes in matches:
+            is_listed = self._is_listed(kind, nodes)
             if len(nodes) * (_LISTED_BYTES if is_listed else len(filter) + _ROW_BYTES) > room:
                 return None  # without encoding, so that the work is bounded for any number of subscribers
             rows = self._rows.setdefault(filter, {})
@@ -225,6 +263,9 @@ class PendingRoutes:
             parts.append(rows[kind])
             room -= len(rows[kind]) + 1
         return parts if room > 0 else None
+
+    def _is_listed(self, kind: str, nodes: Collection[str]) -> bool:
+        return kind == DEVICE and len(nodes) >= self._lists.sharing.fewest_devices
 
     def _invalidate(self, filter: str) -> None:
         self._headers.clear()

@@ -11,16 +11,24 @@ from coordinator.subscriptions.state import SubscriptionState
 from sluicemq.contracts.link.port import Log, Result
 from sluicemq.contracts.link.subscriptions import (
     CheckClaim,
+    CheckCrowd,
     CheckSubscriptions,
     ClaimChecked,
+    CrowdChecked,
     Holder,
     LeftoversRemoved,
     RemoveLeftovers,
     SubscriptionsContradicted,
     key_batches,
 )
+from sluicemq.contracts.record_sizes import MIN_ROUTES_ROOM
+from sluicemq.contracts.shared_record import is_group
+from sluicemq.contracts.subscription_record import encode_headers
 
 _TOMBSTONES = 2_000  # in flight for one node, so that its restart does not block the event loop (I14)
+_CREDITS_BYTES = 64 << 10  # of a header, for the routes that nodes add on credit
+_CROWD_BYTES = MIN_ROUTES_ROOM - _CREDITS_BYTES  # of one filter's pending routes
+_EARLY_SHARE = 0.6  # of those; a rollover from here on often ends before anybody has to wait
 
 
 class SubscriptionRequests:
@@ -32,13 +40,16 @@ class SubscriptionRequests:
         logs: Logs,
         state: SubscriptionState,
         when_current: Callable[[Callable[[], None]], None],
+        request_table: Callable[[], None],
     ) -> None:
         """`when_current` calls back once `state` has all records that were durable at the time of the call."""
         self._peers = services.peers
         self._logs = logs
         self._state = state
         self._when_current = when_current
+        self._request_table = request_table
         services.on_query(CheckClaim, self._check_claim)
+        services.on_query(CheckCrowd, self._check_crowd)
         services.on_query(CheckSubscriptions, self._check_subscriptions)
         services.on_query(RemoveLeftovers, self._remove_leftovers)
 
@@ -50,8 +61,20 @@ class SubscriptionRequests:
 
     def _check_claim(self, _peer: Peer, query: CheckClaim, answer: Answer) -> None:
         def check() -> None:
+            if is_group(query.filter):
+                answer(ClaimChecked(self._state.groups.holder(query.client_id, query.filter)))
+                return
             holders = {query.client_id: Holder.CLAIMANT, None: Holder.NOBODY}
             answer(ClaimChecked(holders.get(self._state.claims.holder(query.filter), Holder.OTHER)))
+
+        self._when_current(check)
+
+    def _check_crowd(self, _peer: Peer, query: CheckCrowd, answer: Answer) -> None:
+        def check() -> None:
+            size = self._state.pending.header_bytes(query.filter)
+            if size >= _EARLY_SHARE * _CROWD_BYTES:
+                self._request_table()
+            answer(CrowdChecked(is_full=size >= _CROWD_BYTES))
 
         self._when_current(check)
 
@@ -62,7 +85,8 @@ class SubscriptionRequests:
             self._when_current(partial(self._compare, peer.node, expected, answer))
             return
         # No barrier: a contradiction that has not been read yet will be reported when it is.
-        found = ((key, self._state.locations.get(key)) for key in query.keys)
+        state = self._state
+        found = ((key, None if key in state.overwritten else state.locations.get(key)) for key in query.keys)
         answer(SubscriptionsContradicted([key for key, at in found if at is None or at.node != peer.node]))
 
     def _compare(self, node: str, expected: list[tuple[bytes, int]], answer: Answer) -> None:
@@ -87,7 +111,8 @@ class SubscriptionRequests:
                 self._delete_next(peer, keys, answer)
 
         for key in batch:
+            stamp = self._state.locations.stamp(key)  # its client may be moving
             self._state.locations.replace(key, None)  # the node needs no notification of these
-            self._logs.append(Log.SUBSCRIPTIONS, key, None, done=written)
+            self._logs.append(Log.SUBSCRIPTIONS, key, None, encode_headers(stamp.granted_at_ms), written)
         if not batch:
             answer(LeftoversRemoved())

@@ -12,11 +12,10 @@ from coordinator.context import CoordinatorContext
 from coordinator.subscriptions.baseline import Baseline, read_baseline
 from coordinator.subscriptions.locations import Location
 from coordinator.subscriptions.requests import SubscriptionRequests
-from coordinator.subscriptions.route_headers import RouteHeaders
-from coordinator.subscriptions.state import SubscriptionState, compact_subscriptions
+from coordinator.subscriptions.state import SubscriptionState, compact_subscriptions, stamp_of
+from coordinator.subscriptions.table_requests import TableRequests
 from coordinator.subscriptions.tombstones import RecentTombstones
 from coordinator.subscriptions.view import SubscriptionView
-from sluicemq.contracts.retained_record import subscriptions_header
 from sluicemq.kafka_io import Message
 from sluicemq.kafka_io.barrier import LogBarrier
 from sluicemq.kafka_io.records import position_of
@@ -38,8 +37,9 @@ class SubscriptionService:
         starts = dict.fromkeys(range(self.partitions), 0)
         self.tail = LogTail(context.reader, self._topic, starts, self._take, compact_subscriptions)
         self._barrier = LogBarrier(self._kafka, self._topic, self.partitions, self.tail, _call_each)
+        self._table_requests = TableRequests(self._kafka, context.topics.router, self.pending)
         self._requests = SubscriptionRequests(
-            context.services, context.logs, self._state, self._barrier.enter
+            context.services, context.logs, self._state, self._barrier.enter, self._table_requests.request
         )
 
     @property
@@ -64,6 +64,7 @@ class SubscriptionService:
     async def stop(self) -> None:
         """Stop reading; waiting queries are not answered."""
         self._barrier.stop()
+        self._table_requests.stop()
         await asyncio.to_thread(self.tail.stop)
 
     def view(self, is_stopping: Callable[[], bool]) -> SubscriptionView:
@@ -71,14 +72,6 @@ class SubscriptionService:
         return SubscriptionView(
             self._kafka, self._topic, self.partitions, self.tail, self.groups, is_stopping
         )
-
-    def route_headers(self, is_stopping: Callable[[], bool]) -> RouteHeaders:
-        """The same for a thread that publishes."""
-        return RouteHeaders(self.view(is_stopping), self.pending, self.read_header)
-
-    def read_header(self) -> tuple[str, bytes]:
-        """The `subscriptions-read` header for a retained message that is published now."""
-        return subscriptions_header(self.tail.positions)
 
     def is_clean_at(self, node: str, key: bytes) -> bool:
         """Whether a key holds a clean session's subscription at a node. Any thread may call it, after `catch_up`."""
@@ -91,7 +84,7 @@ class SubscriptionService:
             value = record.value()
             if value is None:
                 self.tombstones.add(key)
-            if (node := self._state.apply(*position_of(record), key, value)) is not None:
+            if (node := self._state.apply(*position_of(record), key, value, stamp_of(record))) is not None:
                 lost[node].append(key)
         self.pending.snapshot()  # before the tail's positions let a thread pass the barrier
         for node, keys in lost.items():

@@ -36,6 +36,8 @@ ADMINISTRATIVE_ACTION = 0x98
 """Reason code for a connection that an administrator closes."""
 MOST_DECLINED = 2_000
 """Offsets in one `SharesDeclined`."""
+MOST_ANNOUNCED = 2_000
+"""Messages that a connection has announced, and whose PUBREC it awaits."""
 
 _INVALID = (ContractError, ValueError, KeyError, TypeError, AttributeError, RecursionError)
 _MALFORMED = "a session's event is not a JSON object of the documented form"
@@ -73,36 +75,20 @@ class StoredChange:
     added: tuple[str, ...] = ()
     routes_version: tuple[int, ...] = ()
     """The lowest `routes-version` that has the change."""
-
-
-@dataclass(frozen=True, slots=True)
-class SentValue:
-    """The newest retained value of a topic that a session was sent. Offsets are in `tbmq.msg.all`."""
-
-    topic: str
-    partition: int
-    at_ms: int
-    live: int = -1
-    """The newest live message that was published with RETAIN."""
-    copies: tuple[tuple[str, int], ...] = ()
-    """By filter, the copy for a new subscription."""
-    ahead: int = -1
-    """A QoS 0 copy that the downlink had not reached."""
-    publisher: str = ""
-    """The client id of the latest of `copies`."""
+    at_ms: int = 0
+    """When it ended, or else began; 0 stands for `StoredHistory.changed_at_ms`."""
 
 
 @dataclass(frozen=True, slots=True)
 class StoredHistory:
-    """The subscription changes and retained values that a session's unfinished messages may predate."""
+    """The subscription changes that a session's unfinished messages may predate."""
 
     changed_at_ms: int = 0
     changes: tuple[StoredChange, ...] = ()
     """Oldest first."""
     taken: tuple[tuple[bool, int, int], ...] = ()
-    """Messages from during a change: whether the session's log delivered it, source partition and offset."""
-    values: tuple[SentValue, ...] = ()
-    """Oldest first; only from the end of a connection."""
+    """Bounds of the messages from during a change that one path has delivered: whether that is the session's log,
+    source partition and offset. For the log, the highest one; for the downlink, the first of each change."""
 
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen, which would triple the cost of creating one
@@ -190,6 +176,8 @@ class ConnectionEnded:
     history: StoredHistory | None = None
     reason: str = ""
     """For its presence message; empty if unknown."""
+    queue_floor: int | None = None
+    """For a clean member of share groups: it has finished all messages of its queue before this offset."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -209,6 +197,14 @@ class Unsubscribed:
     node: str
     connection: str
     filters: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class GroupsWritten:
+    """A closed connection's last records in these share groups are durable. Its session may have ended before."""
+
+    connection: str
+    groups: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -243,11 +239,27 @@ class SharesDeclined:
 
 
 @dataclass(frozen=True, slots=True)
+class SharesAnnounced:
+    """The connection may send these messages of share groups at QoS 2, and no other unfinished ones."""
+
+    connection: str
+    ranges: tuple[int, ...]
+    """Offsets in the session's queue, in the form of `Progress.acked`."""
+
+    def __post_init__(self) -> None:
+        # It also has those that await the record of their PUBREC, and those of earlier connections.
+        if len(self.ranges) % 2 or len(self.ranges) > 16 * MOST_ANNOUNCED:
+            raise ContractError(f"a node can announce up to {8 * MOST_ANNOUNCED} ranges of Kafka offsets")
+
+
+@dataclass(frozen=True, slots=True)
 class QueuedLate:
     """From a share dispatcher: the member had left or changed by the time these messages were in its queue."""
 
     offsets: tuple[int, ...]
     """In `tbmq.msg.persisted`."""
+    queue: str = ""
+    """Their key there, if the member has a clean session."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -303,8 +315,10 @@ class Granted:
     packet_ids: tuple[int, ...] = ()
     """As in `SessionRecord`."""
     history: StoredHistory | None = None
-    left_groups_below_qos_2: bool = False
-    """Whether it is or was a member of share groups, and has never left one at QoS 2 or lowered that."""
+    announced: tuple[int, ...] = ()
+    """As in `SessionRecord`."""
+    at_ms: int = 0
+    """When the owner sent it. The connection's subscription records repeat that."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -354,9 +368,11 @@ SessionEvent = (
     | ConnectionEnded
     | Subscribed
     | Unsubscribed
+    | GroupsWritten
     | ExchangesChanged
     | ApplicationProgress
     | SharesDeclined
+    | SharesAnnounced
     | QueuedLate
     | CommandGiven
 )
@@ -368,9 +384,11 @@ _NAMES: dict[type, str] = {
     ConnectionEnded: "ended",
     Subscribed: "subscribed",
     Unsubscribed: "unsubscribed",
+    GroupsWritten: "groups_written",
     ExchangesChanged: "q2_changed",
     ApplicationProgress: "progress",
     SharesDeclined: "declined",
+    SharesAnnounced: "announced",
     QueuedLate: "queued_late",
     CommandGiven: "command",
     Granted: "granted",

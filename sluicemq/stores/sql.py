@@ -14,6 +14,7 @@ from typing import Any, override
 from sqlalchemy import (
     Connection,
     Engine,
+    Row,
     Select,
     Table,
     bindparam,
@@ -45,7 +46,7 @@ from sluicemq.stores.port import (
     WaitingCounts,
 )
 from sluicemq.stores.sql_counts import count_below
-from sluicemq.stores.sql_limit import QueueLimit, overflow_of
+from sluicemq.stores.sql_limit import QueueLimit, expire_overflows, overflow_of
 from sluicemq.stores.sql_pages import read_page, read_queues
 from sluicemq.stores.sql_sweep import Sweeper
 from sluicemq.stores.tables import BODIES, MESSAGES, OVERFLOWS, POSITIONS, RECEIVED, SEEN
@@ -82,7 +83,8 @@ class SqlStore(Store):
         self._shown_url = shown_url
         self._limits = limits
         self._clock = clock
-        self._operations = self._expired = self._discarded = 0
+        self._operations = 0
+        self.lost = Counter()
         self.drops = DropRanking()
         self._lock = Lock()
         event.listen(engine, "before_cursor_execute", self._issued)
@@ -91,16 +93,6 @@ class SqlStore(Store):
     def operations(self) -> int:
         """Statements issued, counting each row of an executemany."""
         return self._operations
-
-    @property
-    def expired(self) -> int:
-        """See `Store`."""
-        return self._expired
-
-    @property
-    def discarded(self) -> int:
-        """See `Store`."""
-        return self._discarded
 
     def check_requirements(self, *, writes: bool = True) -> None:
         """See `Store`. Opening the database has already checked its schema."""
@@ -113,7 +105,7 @@ class SqlStore(Store):
                 return None
             seen = connection.execute(select(SEEN).filter_by(kafka_partition=partition))
             lines = {line.long_client_id or line.client_id: line.filters for line in seen}
-        return Position(stored.next_offset, join_repeats(stored.marks, lines))
+        return _position_of(stored, lines)
 
     @override
     def write(self, partition: int, batch: PartitionBatch) -> int:
@@ -125,26 +117,22 @@ class SqlStore(Store):
                         return 0  # already written; the earlier reply was lost
                     raise StalePositionError(partition, batch.begins, stored)
                 _write_position(connection, partition, batch)
-                limit = QueueLimit(connection, partition, self._limits.messages)
-                if dropped := limit.settle(batch.clients):
+                limit = QueueLimit(connection, partition, self._limits, batch.log_start)
+                lost = limit.settle(batch.clients)
+                if dropped := lost["queue_limit"].total():
                     of_partition = update(POSITIONS).filter_by(kafka_partition=partition)
-                    connection.execute(of_partition.values(dropped=POSITIONS.c.dropped + dropped.total()))
-                discarded = self._write_events(connection, partition, batch.clients)
+                    connection.execute(of_partition.values(dropped=POSITIONS.c.dropped + dropped))
+                lost["session_ended"] += self._write_events(connection, partition, batch.clients)
                 _add_messages(connection, partition, batch, int(self._clock() * 1000))
-                expired = limit.trim(batch.clients, int(self._clock() * 1000))
+                lost["message_expiry"] = limit.trim(batch.clients, int(self._clock() * 1000))
         except exc.IntegrityError as error:
             # A concurrent writer inserted the partition's position first.
             raise StalePositionError(partition, None, None) from error
         with self._lock:
-            self._expired += expired.total()
-            self._discarded += discarded.total()
-        for reason, counts in (
-            ("queue_limit", dropped),
-            ("message_expiry", expired),
-            ("session_ended", discarded),
-        ):
+            self.lost = self.lost + Counter({reason: counts.total() for reason, counts in lost.items()})
+        for reason, counts in lost.items():
             self.drops.extend((name, reason, count) for name, count in counts.items())
-        return dropped.total()
+        return dropped
 
     @override
     def release(self, partition: int, clients: Mapping[str, ClientChanges]) -> None:
@@ -187,7 +175,7 @@ class SqlStore(Store):
         for client_id in client_ids:
             key = client_key(client_id)
             seen = {client_id: lines[key]} if key in lines else {}
-            position = Position(stored.next_offset, join_repeats(stored.marks, seen)) if stored else None
+            position = _position_of(stored, seen) if stored else None
             messages, unread, shared = queues.get(key) or ([], (), ())
             found[client_id] = ClientBacklog(
                 messages, received[key], position, overflows.get(key), unread, shared
@@ -204,7 +192,11 @@ class SqlStore(Store):
     @override
     def overflows(self, partition: int) -> dict[str, Overflow]:
         with self._translating_errors(), self._reader.begin() as connection:
-            is_open = (OVERFLOWS.c.unsettled > 0) | OVERFLOWS.c.shared_from.is_not(None)
+            fields = OVERFLOWS.c
+            has_rest = (
+                (fields.unsettled > 0) | fields.shared_from.is_not(None) | fields.spared_below.is_not(None)
+            )
+            is_open = case((fields.owed_from.is_(None), has_rest), else_=fields.unsettled == 0)
             rows = connection.execute(select(OVERFLOWS).filter_by(kafka_partition=partition).where(is_open))
             return {row.long_client_id or row.client_id: overflow_of(row) for row in rows}
 
@@ -217,10 +209,10 @@ class SqlStore(Store):
         messages = select(func.count(counted)).filter_by(**key)
         received = select(func.count()).select_from(RECEIVED).filter_by(**key)
         stored = select(POSITIONS.c.next_offset).filter_by(kafka_partition=partition)
+        owed = select(OVERFLOWS.c.unsettled).filter_by(**key).where(OVERFLOWS.c.owed_from.is_not(None))
         with self._translating_errors(), self._reader.begin() as connection:
-            return WaitingCounts(
-                connection.scalar(messages) or 0, connection.scalar(received) or 0, connection.scalar(stored)
-            )
+            queued = (connection.scalar(messages) or 0) + (connection.scalar(owed) or 0)
+            return WaitingCounts(queued, connection.scalar(received) or 0, connection.scalar(stored))
 
     @override
     def drop_expired(self, now: float | None = None) -> int:
@@ -234,6 +226,14 @@ class SqlStore(Store):
         for partition in partitions:
             self.sweep(partition, is_thorough=True)
         return deleted
+
+    @override
+    def expire_overflows(self, partition: int, below: int) -> int:
+        with self._translating_errors(), self._writer.begin() as connection:
+            _lock_position(connection, partition)
+            counts = expire_overflows(connection, partition, below)
+        self.drops.extend((name, "ttl", count) for name, count in counts.items())
+        return sum(counts.values())
 
     @override
     def counts(self) -> StoreCounts:
@@ -321,6 +321,10 @@ def _add_messages(connection: Connection, partition: int, batch: PartitionBatch,
     _execute(connection, insert(MESSAGES), added)
 
 
+def _position_of(row: Row[Any], seen: Mapping[str, str]) -> Position:
+    return Position(row.next_offset, join_repeats(row.marks, seen), row.duplicates)
+
+
 def _lock_position(connection: Connection, partition: int) -> int | None:
     """Lock the partition's position until the transaction ends, and return its next offset."""
     locked = select(POSITIONS.c.next_offset).filter_by(kafka_partition=partition).with_for_update()
@@ -330,7 +334,11 @@ def _lock_position(connection: Connection, partition: int) -> int | None:
 
 def _write_position(connection: Connection, partition: int, batch: PartitionBatch) -> None:
     marks, seen, unseen = batch.repeats_changes()
-    values = {"next_offset": batch.position.next_offset, "marks": marks}
+    values = {
+        "next_offset": batch.position.next_offset,
+        "marks": marks,
+        "duplicates": batch.position.duplicates,
+    }
     if batch.expected is not None:
         connection.execute(update(POSITIONS).filter_by(kafka_partition=partition).values(values))
     else:

@@ -13,6 +13,7 @@ POSITIONS = Table(
     Column("next_offset", BigInteger, nullable=False),
     Column("marks", Text, nullable=False),
     Column("dropped", BigInteger, nullable=False),
+    Column("duplicates", Text, nullable=False, server_default=""),
 )
 SEEN = Table(
     "persisted_seen",
@@ -81,4 +82,6 @@ OVERFLOWS = Table(
     Column("total", BigInteger, nullable=False),
     Column("unsettled", BigInteger, nullable=False),
     Column("shared_from", BigInteger),
+    Column("owed_from", BigInteger),
+    Column("spared_below", BigInteger),
 )

@@ -4,6 +4,7 @@ Times are seconds since the run began, on the clients' one clock.
 """
 
 import math
+import sys
 from collections.abc import Container
 from dataclasses import dataclass, field
 
@@ -55,11 +56,13 @@ class Node:
 class Limits:
     """The cluster's limits for one client, in messages. The defaults are the broker's."""
 
-    stored: int = 10_000
+    stored: int = sys.maxsize
     """The sink's `--limit`: the queue of an offline DEVICE, or of a share group without a connected member."""
     in_flight: int = 1_000
     queued: int = 10_000
     """Behind the in-flight window, in a node's memory."""
+    has_few_packet_ids: bool = False
+    """Whether they recur within a run, as only a seed can make them."""
 
 
 @dataclass(frozen=True)
@@ -158,6 +161,18 @@ class Connection:
     """When the client sent a packet for which the broker must close it."""
 
 
+@dataclass(frozen=True, slots=True)
+class SubscriptionOptions:
+    """What MQTT 5 adds to a SUBSCRIBE."""
+
+    identifier: int | None = None
+    no_local: bool = False
+    retain_as_published: bool = False
+
+
+NO_OPTIONS = SubscriptionOptions()
+
+
 @dataclass(slots=True)
 class Change:
     """A SUBSCRIBE or UNSUBSCRIBE with one filter. A session has one in flight at most."""
@@ -169,6 +184,7 @@ class Change:
     acknowledged_at: float = NEVER
     is_refused: bool = False
     """Whether it asked for an exclusive filter, and was told that another client has it. Its QoS is then None."""
+    options: SubscriptionOptions = NO_OPTIONS
 
 
 @dataclass(frozen=True, slots=True)
@@ -183,11 +199,18 @@ class Arrival:
     connection: int
     """An index into the session's connections."""
     retain: bool = False
+    """Whether it has RETAIN because it is the copy for a SUBSCRIBE."""
     dup: bool = False
     pause: float = 0.0
     """The seconds for which the client then read nothing."""
     is_forgotten: bool = False
     """Whether the client never sent its PUBACK."""
+    is_unacknowledged: bool = False
+    """Whether its PUBACK or PUBCOMP has not reached the node on this connection. Only the simulation can tell."""
+    identifiers: tuple[int, ...] = ()
+    """Its Subscription Identifiers."""
+    keeps_retain: bool = False
+    """Whether it has RETAIN although its session asks for no copies."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -217,6 +240,8 @@ class Session:
     is_application: bool = False
     discarded_at: float = NEVER
     """When a persistent session that its client has given up was gone, at the latest."""
+    skips_copies: bool = False
+    """Whether it has Retain Handling 2. Otherwise a value with Retain As Published looks like a copy."""
 
     @property
     def is_lasting(self) -> bool:
@@ -244,6 +269,8 @@ class Failure:
     ended_at: float = NEVER
     follows_outage: bool = False
     """Whether a node has only been late in finding Kafka again. Then only a takeover may end its sessions (I8)."""
+    is_transactional: bool = False
+    """Whether a store has neither kept half of a write nor lost a whole one, as Redis can."""
 
     @property
     def over_at(self) -> float:
@@ -297,6 +324,8 @@ class Backup:
     """What the persistent clients, and a new subscriber to the retained topics, found in the restored cluster."""
     is_exact: bool = False
     """Whether the command has said so, because no node was running."""
+    unforwarded: list[str] = field(default_factory=list)
+    """The edges whose messages the command has said that it does not save."""
 
 
 @dataclass

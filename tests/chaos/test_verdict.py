@@ -186,12 +186,18 @@ class TestOneSubscription:
         assert run.found() == [(ORDER, number) for number in late]
 
     @pytest.mark.parametrize(
-        ("numbers", "found"),
-        [((3, 0, 1, 2, 4), []), ((3, 0, 2, 1, 4), [(ORDER, 1)]), ((0, 1, 3, 4), [(LOSS, 2)])],
+        ("numbers", "is_offline", "found"),
+        [
+            ((3, 0, 1, 2, 4), True, []),
+            ((0, 1, 3, 2, 4), False, [(ORDER, 2)]),
+            ((3, 0, 2, 1, 4), True, [(ORDER, 1)]),
+            ((0, 1, 3, 4), True, [(LOSS, 2)]),
+        ],
     )
-    def test_a_spooled_message_may_only_be_overtaken_through_another_node(self, numbers, found):
+    def test_only_an_offline_edges_spool_is_overtaken_through_another_node(self, numbers, is_offline, found):
         run = Run()
         run.spool(0, 1, 2)
+        run.history.offline += [Failure(EDGE, "edge1", 99, 449)] * is_offline
         run.client().receive(*numbers)
         assert run.found() == found
 
@@ -261,13 +267,13 @@ class TestChangingFilters:
         client.receive(1, qos=1)
         assert run.found() == [(DUPLICATES, 1)]
 
-    @pytest.mark.parametrize(("lost_node", "found"), [("gw1", []), ("gw2", [(DUPLICATES, 0)])])
-    def test_a_message_arrives_at_both_levels_only_after_the_loss_of_the_clients_node(self, lost_node, found):
+    @pytest.mark.parametrize("lost_node", ["gw1", "gw2"])
+    def test_no_loss_of_a_node_lets_a_message_arrive_at_both_levels(self, lost_node):
         run = Run()
         run.fail(GATEWAY, lost_node, 102)
         client = run.client(qos=0).change("t", 1, 100.5).leave(103).connect(110, "gw2")
         client.receive(0).receive(0, 1, 2, 3, 4, qos=1)
-        assert run.found() == found
+        assert run.found() == [(DUPLICATES, 0)]
 
 
 class TestShareGroups:
@@ -301,7 +307,8 @@ class TestShareGroups:
             (2, 150, None, False),
             (2, 450, None, False),
             (1, 201, None, False),
-            (1, 201, "gw2", True),
+            (1, 201, "gw2", False),
+            (2, 201, "gw2", True),
             (1, 201, "gw1", False),
             (1, 150, "gw2", False),
         ],
@@ -349,6 +356,15 @@ class TestRetained:
         assert run.found() == [(RETAINED, 0)]
         client.receive(0, retain=True)
         assert run.found() == []
+
+    @pytest.mark.parametrize(("resends", "found"), [(2, []), (3, [(RETAINED, 0)])])
+    def test_each_copy_of_a_value_that_was_in_flight_can_be_resent_once(self, resends, found):
+        run = Run(1, retained=(0,))
+        client = (
+            run.client(at=150).receive(0, retain=True).change("t", 1, 151).receive(0, retain=True).leave(153)
+        )
+        client.connect(160).receive(*[0] * resends, retain=True, dup=True).receive(1, 2, 3, 4)
+        assert run.found() == found
 
     def test_a_later_copy_does_not_take_the_only_subscribe_of_an_earlier_one(self):
         run = Run(retained=(0, 2))

@@ -4,7 +4,7 @@ import asyncio
 import signal
 from collections.abc import Callable
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from types import SimpleNamespace
 
@@ -14,7 +14,10 @@ from coordinator.fencing import node_transactional_id
 from edge.client import Client, ConnectionLostError
 from edge.mqtt.packets import Connect, Subscription
 from sluicemq.contracts.cluster_version import UNNUMBERED
+from sluicemq.contracts.ordering import OrderingRules
 from sluicemq.contracts.state_record import GatewayState
+from sluicemq.contracts.syncing import FLUSH, SYNCED
+from sluicemq.contracts.topic_overrides import TopicOverrides
 from sluicemq.contracts.trace_record import TraceSwitch, encode_switch
 from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.formats.system_topics import PRESENCE
@@ -23,6 +26,7 @@ from sluicemq.kafka_io.settings_log import SettingsLog
 from sluicemq.kafka_io.writing import Writer
 from tests.chaos.context import until
 from tests.chaos.history import EDGE, GATEWAY, KAFKA, NEVER, ROUTER, SINK, STORE, Failure
+from tests.chaos.traffic import Publisher, Subscriber
 from tests.simulation import retention, store, upgrading
 from tests.simulation.cluster import KAFKA as KAFKA_ADDRESS
 from tests.simulation.growing import try_to_grow
@@ -36,12 +40,16 @@ _TAKEOVER = (1.0, 4.0)
 """Seconds after which a standby router starts."""
 _UNTIL_LOST = ((11.0, 16.0),)
 """Seconds in which a gateway is declared lost, and its clients continue elsewhere."""
+_LONG_STAY = (45.0, 60.0)
+_MOVING_SECONDS = 15.0
 _LATE_READER = 0.3
 _UNEVEN = (0.0, 0.0, 0.01, 0.04)
 """Seconds each way. They are more than a write takes, and less than any fault."""
 _NOTICED = 6.0
 """Seconds of an outage of Kafka after which every coordinator knows of it."""
 _SLOW_LEADER = (0.0, 0.05, 0.2)
+_UNWRITTEN = (0.01, 1.0, 30.0)
+"""Seconds. Linux writes a file back within 30."""
 _IN_USE = 2.0
 """A Kafka client that has made a request within so many seconds is worth slowing down."""
 
@@ -96,6 +104,27 @@ class Stage:
         return self.random.choice(
             cluster.edges if role == EDGE else [*cluster.gateways, *cluster.coordinators]
         )
+
+    async def gather_at(self, node, is_wanted):
+        """Move some of the roaming clients to a node, where they then stay for long."""
+
+        async def move(client):
+            plan = client.plan
+            client.plan = replace(plan, home=node, online=_LONG_STAY)
+            client.move()
+            try:
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(_MOVING_SECONDS):
+                        await until(lambda: client.is_ready and client.node == node)
+            finally:
+                client.plan = plan
+
+        wanted = filter(is_wanted, self._clients)
+        await asyncio.gather(*(move(client) for client in wanted if not client.plan.home))
+
+    def fullest(self, nodes):
+        """The one with the most clients."""
+        return max(nodes, key=lambda node: sum(client.node == node for client in self._clients))
 
     def process(self, name):
         return self.cluster.components[name].process
@@ -254,6 +283,32 @@ async def cut_off(stage, role):
         await stage.hold(name)
 
 
+def _is_clean_subscriber(client):
+    return type(client) is Subscriber and not client.plan.is_persistent
+
+
+async def late_writer(stage):
+    """A lost gateway writes what it still had, while an edge that has its clients now cannot answer that."""
+    name, nodes = stage.fullest(stage.cluster.gateways), stage.context.history.nodes
+    edge = min(stage.cluster.edges, key=lambda edge: len(nodes[edge].spools))
+    await stage.gather_at(name, _is_clean_subscriber)
+    async with stage.failing(GATEWAY, name, "is cut off until it is lost"), AsyncExitStack() as later:
+        async with _cut_off(stage, name):
+            if 2 not in nodes[edge].spools:  # or its clients must use no other node
+                await stage.gather_at(edge, _is_clean_subscriber)
+            healthy = next(gateway for gateway in stage.cluster.gateways if gateway != name)
+            await stage.gather_at(healthy, lambda client: type(client) is Publisher)
+            await stage.hold(name, _UNTIL_LOST)  # also until messages no longer carry the new routes
+            await later.enter_async_context(stage.failing(EDGE, edge, "is cut off as that gateway returns"))
+            await later.enter_async_context(_cut_off(stage, edge))
+        await asyncio.sleep(stage.cluster.layout.settings["lease"] * 0.6)
+
+
+FAULTS["late_writer"] = Fault(
+    late_writer, is_possible=lambda layout: layout.gateways > 1 and layout.edges > 0
+)
+
+
 @fault(weight=0.0)
 async def offline_site(stage):
     """The spooling edge loses its lease, and joins again with the clients that it has accepted meanwhile."""
@@ -299,7 +354,8 @@ async def kafka_outage(stage):
 @fault(weight=3.0)
 async def store_outage(stage):
     is_crash = stage.random.random() < 0.5
-    async with stage.failing(STORE, "store", "is down" if is_crash else "is frozen"):
+    async with stage.failing(STORE, "store", "is down" if is_crash else "is frozen") as outage:
+        outage.is_transactional = True
         store.server.is_down, store.server.is_frozen = is_crash, not is_crash
         await stage.hold()
         store.server.recover()
@@ -339,11 +395,12 @@ async def replace_router(stage):
 
 @fault(weight=0.0)
 async def grow(stage):
-    """`tbmq.msg.all` gets more partitions, by the documented steps. A seed has this last, or not at all."""
+    """`tbmq.msg.all` gets more partitions, and perhaps rules, by the manual. A seed has this last, or not at all."""
     cluster, timeline = stage.cluster, stage.context.timeline
     nodes = [cluster.components[name] for name in (*cluster.gateways, *cluster.coordinators)]
     router = cluster.components["router"]
     partitions = cluster.layout.partitions + stage.random.choice((1, 2, 4))
+    rules = OrderingRules(("sim/{feature}/#",)) if partitions % 2 else None
     async with AsyncExitStack() as paused:
         await paused.enter_async_context(stage.failing(ROUTER, "router", "will be stopped", only_delays=True))
         for node in nodes:
@@ -357,12 +414,43 @@ async def grow(stage):
         await asyncio.to_thread(router.process.router.store_position)
         router.restart_seconds = None
         router.process.kill()
-        has_grown = await asyncio.to_thread(try_to_grow, KAFKA_ADDRESS, cluster.topics, partitions)
+        has_grown = await asyncio.to_thread(try_to_grow, KAFKA_ADDRESS, cluster.topics, partitions, rules)
         timeline.announce(f"FAULT growing to {partitions} partitions is {'done' if has_grown else 'refused'}")
         await asyncio.sleep(stage.random.uniform(0, 8.0))
         for component in (router, *nodes):
             component.restart_seconds = 1.0
             cluster.launch(component.name)
+
+
+@fault(weight=0.0)
+async def power_cut(stage):
+    """Kafka's machine has all components but the edges. Each partition that is not synced loses some of its end.
+
+    Kafka's own logs and the store keep everything; tests/admin/stack/test_power_cut.py has those.
+    """
+    cluster = stage.cluster
+    roles = dict.fromkeys((*cluster.gateways, *cluster.coordinators), GATEWAY) | {
+        "router": ROUTER,
+        "sink": SINK,
+    }
+    overrides = TopicOverrides.beside_broker(cluster.gateways)
+    await stage.busy_moment(stage.node(GATEWAY))
+    async with AsyncExitStack() as dark:
+        for name, role in {"kafka": KAFKA, **roles}.items():
+            await dark.enter_async_context(stage.failing(role, name, "loses power"))
+        broker.is_down = True
+        for name in roles:
+            cluster.components[name].restart_seconds = None
+            stage.process(name).kill()
+        for topic in broker.topics.values():
+            if (topic.settings | overrides.of(topic.name))[FLUSH] != SYNCED:
+                for partition in topic.partitions:
+                    partition.lose_since(scheduler.now - stage.random.choice(_UNWRITTEN))
+        await stage.hold()
+        broker.recover()
+        for name in roles:
+            cluster.components[name].restart_seconds = 1.0
+            cluster.launch(name)
 
 
 @fault(weight=0.0)
@@ -465,7 +553,7 @@ async def skewed_clocks(stage, random):
 
 @background
 async def presence_watchers(stage, random):
-    """With `full_headers`, their routes do not fit, so that owners store presence messages and publish them later."""
+    """With `full_headers`, their routes do not fit, so that an owner has to fence the router."""
     context = stage.context
     nodes = [node for node in context.history.nodes.values() if not node.spools]
 
@@ -481,8 +569,6 @@ async def presence_watchers(stage, random):
     while context.options.presence and not context.draining.is_set():
         await asyncio.sleep(random.uniform(1.0, 6.0))
         await asyncio.gather(*(watch(f"watcher-{node.port}", node) for node in nodes))
-        # Presence waits for as long as new subscribers outrun the router (docs/presence.md), so let it load these.
-        await asyncio.sleep(10.0)
 
 
 @background

@@ -8,6 +8,8 @@ from sluicemq.contracts.record_sizes import MAX_PUBLISH_RECORD_BYTES
 _RESERVED = "sluicemq.contracts.read_ahead:RESERVED_BYTES"
 _BUDGET = 8_000
 """Bytes for all queues of a node, with a tiny `_RESERVED`. The setting allows no less than 1 MiB."""
+_HISTORY_BYTES = "edge.gateway.subscriptions.history_room:_MAX_BYTES"
+_HISTORY_MS = "edge.gateway.matching.history:PUBLISH_MS"
 TINY = {
     "sluicemq.contracts.link.retained:MAX_PAGE_BYTES": (600,),
     "coordinator.delayed.scheduler:_BATCH_MESSAGES": (1, 3),
@@ -43,6 +45,13 @@ TINY = {
     "coordinator.forwarding.searches:_FIRST_SPAN": (5,),
     "edge.gateway.connections.full_window:_SLOWEST_RATE": (2,),
     "edge.gateway.publish.router_lag:MAX_UNROUTED": (8_000, 40_000),
+    "coordinator.forwarding.ranges:_SEARCHED": (20,),
+    "coordinator.shares.parked:_LOGGED_SPAN": (10,),
+    _HISTORY_BYTES: (2_000, 6_000),
+    _HISTORY_MS: (20_000,),
+    "edge.gateway.delivery.copy_checks:_QUERY_CHARACTERS": (1, 40),
+    "edge.gateway.delivery.copy_checks:_REMEMBERED": (0, 2),
+    "coordinator.retained.ordered_copies:_PATIENCE": (0.05,),
 }
 _SELDOM = {
     "full_sockets": {
@@ -64,9 +73,17 @@ _SELDOM = {
         "sluicemq.kafka_io.drain_barrier:_DOWNLINKS_PER_ROUND": 1,
         "sluicemq.kafka_io.drain_barrier:UNKNOWN_PER_MARKER": 1,
     },
+    # The third new persistent subscriber of a filter waits for the router's next table.
+    "crowded_filters": {
+        "coordinator.subscriptions.requests:_CROWD_BYTES": 300,
+        "edge.gateway.subscriptions.crowds:_CREDIT_BYTES": 1,
+        "edge.gateway.subscriptions.crowds:_CHECKED_BYTES": 1,
+    },
 }
 """These slow all traffic down, so few seeds have them. The names are traits of those seeds."""
-_SELDOM_SHARE = 0.08
+_SELDOM_SHARE, _USEFUL_SHARE = 0.08, 0.6
+_USEFUL_WITH = {"wrapping_ids": {"forgotten_acknowledgements"}}
+"""Seeds with these features have the trait more often. By chance the two would meet once in 200 seeds."""
 _POLLED = "sluicemq.kafka_io.ranges:_BATCH"
 _PACKAGES = (
     "coordinator",
@@ -78,15 +95,19 @@ _PACKAGES = (
 )
 
 
-def choose(random):
+def choose(random, features):
     """None, some or nearly all of them."""
     share = random.choice((0.0, 0.3, 0.3, 0.8))
     chosen = {name: random.choice(sizes) for name, sizes in TINY.items() if random.random() < share}
     # A scan of the log is never shorter than one poll. Otherwise each would pay for hundreds of unused records.
     if any(name.startswith("coordinator.forwarding.ranges:") for name in chosen):
         chosen[_POLLED] = TINY[_POLLED][0]
-    for sizes in _SELDOM.values():
-        if random.random() < _SELDOM_SHARE:
+    # A client repeats a refused change until the history has room again, which must happen before the seed ends.
+    if _HISTORY_BYTES in chosen:
+        chosen[_HISTORY_MS] = TINY[_HISTORY_MS][0]
+    for trait, sizes in _SELDOM.items():
+        is_useful = not _USEFUL_WITH.get(trait, set()).isdisjoint(features)
+        if random.random() < (_USEFUL_SHARE if is_useful else _SELDOM_SHARE):
             chosen |= sizes
     return chosen
 

@@ -1,6 +1,7 @@
 """Names for what a seed has, by which a search selects its seeds."""
 
 import itertools
+from functools import cache
 
 from sluicemq.formats.topics import parse_share
 from tests.chaos.plan import SubscriberPlan
@@ -23,12 +24,21 @@ def seeds_with(needs, first):
     """
     latest = first
     for seed in itertools.count(first):
-        traits = traits_of(scenario_of(seed))
-        if all(traits & alternatives for alternatives in needs):
+        if has_traits(seed, needs):
             latest = seed
             yield seed
         elif seed > latest + _SAMPLE:
             raise LookupError(f"no seed has {' and '.join(' or '.join(sorted(names)) for names in needs)}")
+
+
+def has_traits(seed, needs):
+    """Whether it has a trait of each set."""
+    return all(not alternatives.isdisjoint(_traits_of_seed(seed)) for alternatives in needs)
+
+
+@cache
+def _traits_of_seed(seed):
+    return tuple(traits_of(scenario_of(seed)))
 
 
 def traits_of(scenario):
@@ -45,11 +55,13 @@ def traits_of(scenario):
         "spreading_shares": layout.settings["share_strategy"] in ("round_robin", "random"),
         "tenants": bool(scenario.tenants),
         "logins": scenario.has_logins,
+        "identifiers": any(plan.has_identifiers for plan in scenario.plans),
         "no_faults": not scenario.faults,
         "small_pages": _PAGE in scenario.tiny,
         "several_faults": len(scenario.faults) > 1,
         "slow_leaving_member": any(map(_is_slow_leaving_member, scenario.plans)),
         "small_store": limits.stored < _SMALL,
+        "small_cache": layout.cached < _SMALL,
         "small_queues": limits.queued < _SMALL,
     }
     present = (name for name, is_present in cluster.items() if is_present)

@@ -74,6 +74,8 @@ class SessionHandle:
     phase: Phase = Phase.HELD
     """Change it with `enter`."""
     connected_at: float = field(default_factory=time.monotonic)
+    granted_at_ms: int = 0
+    """As in its grant; 0 before that."""
     is_provisional: bool = False
     """Whether the client has its CONNACK although its session is not resumed yet; only on a spooling edge."""
     session_present: bool = False
@@ -88,12 +90,20 @@ class SessionHandle:
     """Offsets of unacknowledged deliveries, in the persisted log or an APPLICATION's topic. None while those of the
     previous connection still apply."""
     is_sent_partial: bool = False
+    queue_floor: int | None = None
     """As in `ConnectionEnded`."""
     end_reason: str = ABANDONED
     """Why it ended, for presence. The default stays if it was never accepted."""
-    left_groups_below_qos_2: bool = False
+    announced: tuple[int, ...] = ()
     packet_ids: tuple[int, ...] = ()
     """As in its grant."""
+    clean_queue: str | None = None
+    """For a clean session that has joined a share group, the key of its queue in the persisted log."""
+
+    @property
+    def queue(self) -> str:
+        """The key of its records in the persisted log."""
+        return self.clean_queue or self.client_id
 
     def enter(self, phase: Phase) -> None:
         """Move to a phase that may follow the present one."""

@@ -16,7 +16,7 @@ from edge.mqtt.reason_codes import ReasonCode, code_name
 from sluicemq.contracts.client_activity import PUBLISH
 from sluicemq.contracts.link.port import FENCED, Result
 from sluicemq.contracts.link.publishing import DELAYED_QUOTA_EXCEEDED, RETAINED_QUOTA_EXCEEDED
-from sluicemq.contracts.record_sizes import ENVELOPE_BYTES, record_bytes
+from sluicemq.contracts.record_sizes import ENVELOPE_BYTES
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 from sluicemq.formats.topics import DELAYED_PREFIX
 from sluicemq.kafka_config.timeouts import round_trip
@@ -55,7 +55,7 @@ class Ingress:
 
     @property
     def held_bytes(self) -> int:
-        """Bytes of publishes that wait for Kafka or for the router."""
+        """Bytes of publishes that wait for Kafka."""
         return self._budgets.held_bytes
 
     def submit(self, connection: Connection, packet: Publish) -> None:
@@ -112,10 +112,6 @@ class Ingress:
         if (tracer := self._tracing.active) is not None:
             tracer.rejected(connection, packet, why)
 
-    def postpone(self, message: PendingPublish) -> bool:
-        """Whether there is room for a publish to wait for the router."""
-        return self._budgets.postpone(message)
-
     def settle(self, message: PendingPublish, result: Result) -> None:
         """Handle the link's result."""
         connection = message.connection
@@ -142,6 +138,8 @@ class Ingress:
 
     def _failed(self, message: PendingPublish, result: Result) -> None:
         if result == FENCED:  # no acknowledgement, so the client resends it
+            if not message.qos:
+                self._counters.dropped_publishes += 1
             return
         if result == DELAYED_QUOTA_EXCEEDED:
             self._counters.drop("delayed_refused", message.client_id)
@@ -161,7 +159,7 @@ class Ingress:
 
     def _is_oversize(self, message: PendingPublish) -> bool:
         """User properties are larger as headers than in the packet."""
-        return record_bytes(message.topic.encode(), message.payload, message.headers) > self._max_record
+        return message.record_bytes > self._max_record
 
 
 def _acknowledge(connection: Connection) -> None:

@@ -9,6 +9,8 @@ from edge.mqtt.properties import NO_PROPERTIES, content_bytes
 from edge.mqtt.reason_codes import ReasonCode
 from sluicemq.contracts.link.port import InboundMessage, Result
 from sluicemq.contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_headers
+from sluicemq.contracts.retained_record import Acceptance
+from sluicemq.contracts.wall_clock import epoch_ms
 from sluicemq.telemetry.stall_watchdog import StallWatchdog
 
 _OVERHEAD_BYTES = 512  # approximate memory of a pending publish, without its topic, payload and properties
@@ -19,9 +21,6 @@ class Owner(Protocol):
 
     watchdog: StallWatchdog
 
-    def postpone(self, message: PendingPublish) -> bool:
-        """Whether there is room for a publish to wait for the router."""
-
     def settle(self, message: PendingPublish, result: Result) -> None:
         """Handle the link's result."""
 
@@ -29,7 +28,7 @@ class Owner(Protocol):
 class PendingPublish(InboundMessage):
     """A client's publish, until it is acknowledged."""
 
-    __slots__ = ("_owner", "connection", "is_postponed", "packet_id", "reason", "size")
+    __slots__ = ("_owner", "connection", "packet_id", "reason", "size")
 
     def __init__(self, owner: Owner, connection: Connection, packet: Publish) -> None:
         # The base constructor is inlined, because this runs for every message.
@@ -41,12 +40,11 @@ class PendingPublish(InboundMessage):
         self.client_id = connection.client_id
         self.connection_id = connection.id
         self.exchange = packet.packet_id if packet.qos == 2 and connection.is_persistent else 0
-        self.waiting_since = None
+        self.accepted = Acceptance(epoch_ms()) if packet.retain else None
         self._owner = owner
         self.connection = connection
         self.packet_id = packet.packet_id
         """0 for QoS 0."""
-        self.is_postponed = False
         self.reason: ReasonCode | None = None
         """The reason code of its acknowledgement; None until that may be sent."""
         self.size = len(packet.payload) + len(packet.topic) + _OVERHEAD_BYTES
@@ -55,15 +53,9 @@ class PendingPublish(InboundMessage):
             self.size += content_bytes(packet.properties)
 
     def is_withdrawn(self) -> bool:
-        """If the session may have moved, the client resends QoS 1 and 2 (I5)."""
-        if self.packet_id:
-            self._owner.watchdog.check()
-            return self.connection.is_fenced
-        return False
-
-    @override
-    def postpone(self) -> bool:
-        return self._owner.postpone(self)
+        """If the session may have moved, the client resends QoS 1 and 2 (I5), and QoS 0 would be late (I3)."""
+        self._owner.watchdog.check()
+        return self.connection.is_fenced
 
     @override
     def settle(self, result: Result) -> None:

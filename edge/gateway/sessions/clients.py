@@ -18,7 +18,6 @@ from edge.gateway.connections.session_handle import Phase, SessionHandle
 from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.persistent_sessions import PersistentSessions
 from edge.gateway.matching.history import SubscriptionHistory
-from edge.gateway.matching.last_sent import LastSent
 from edge.gateway.monitoring.client_details import reason_name
 from edge.gateway.sessions.awaited_ends import AwaitedEnds
 from edge.gateway.sessions.connect_policy import ConnectPolicy
@@ -219,15 +218,13 @@ class Clients:
         handle.enter(Phase.CONNECTED)
         handle.session_present = answer.session_present
         handle.packet_ids = answer.packet_ids
-        handle.left_groups_below_qos_2 = answer.left_groups_below_qos_2
+        handle.granted_at_ms = answer.at_ms
+        handle.announced = answer.announced
         handle.sent = None if answer.is_sent_unknown or answer.sent else ()
         if answer.session_present:
             handle.is_persistent = True  # its queue is served even if the expiry is now 0
         if answer.history is not None and answer.history.changes:
             self._registry[handle].history = SubscriptionHistory(answer.history)
-        # Unless it is known what was sent, a newer value could suppress the resend of an open QoS 2 delivery.
-        if answer.history is not None and not answer.is_sent_unknown:
-            self._registry[handle].last_sent = LastSent(answer.history.values)
         self._delivery.resume(self._registry[handle], answer, partial(self._accept, handle))
 
     def rejected(self, answer: Rejected) -> None:
@@ -389,6 +386,7 @@ class Clients:
             is_sent_partial=handle.is_sent_partial,
             history=_stored_history(self._registry[handle]),
             reason=handle.end_reason,
+            queue_floor=handle.queue_floor,
         )
         self._send(handle, ended)
         self.remove(handle)
@@ -485,7 +483,7 @@ class Clients:
             connection.settled = None
             written("publishes")
 
-        if not handle.is_persistent:
+        if not handle.is_persistent and handle.clean_queue is None:
             written("acknowledgements")
         elif (sent := self._delivery.detach(connection, partial(written, "acknowledgements"))) is not None:
             handle.sent = tuple(sent)
@@ -512,6 +510,4 @@ def _is_superseded(connection: Connection, handle: SessionHandle, other: Session
 
 
 def _stored_history(connection: Connection) -> StoredHistory | None:
-    history = None if connection.history is None else connection.history.stored()
-    values = () if connection.last_sent is None else connection.last_sent.stored()
-    return replace(history or StoredHistory(), values=values) if values else history
+    return None if connection.history is None else connection.history.stored()

@@ -18,17 +18,21 @@ from edge.gateway.subscriptions.checker import SubscriptionChecker
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.exclusive import Exclusive
 from edge.gateway.subscriptions.floors import SubscriptionFloors
-from edge.gateway.subscriptions.packet_handler import Answer, PacketHandler
+from edge.gateway.subscriptions.history_room import HistoryRoom
+from edge.gateway.subscriptions.packet_handler import UNSUBSCRIBE_REFUSED, Answer, PacketHandler
+from edge.gateway.subscriptions.queue_barrier import QueueBarrier
 from edge.gateway.subscriptions.quota import SubscriptionQuota
 from edge.gateway.subscriptions.registry import Registry, is_application_share
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
+from edge.gateway.subscriptions.share_claims import ShareClaims
 from edge.gateway.subscriptions.share_members import ShareMembers
 from edge.gateway.subscriptions.transitions import Transitions
 from edge.gateway.subscriptions.work_queue import Done, WorkQueues, slices
 from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter
 from edge.mqtt import packets
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
-from edge.mqtt.reason_codes import code_name
+from edge.mqtt.protocol import ProtocolVersion
+from edge.mqtt.reason_codes import ReasonCode, code_name
 from edge.mqtt.states import State
 from sluicemq.contracts.client_activity import SUBSCRIBE
 from sluicemq.contracts.link.port import Result
@@ -56,6 +60,7 @@ class NodeSubscriptions:
         events: SessionEvents,
         watchdog: StallWatchdog,
         retained: RetainedDelivery,
+        barrier: QueueBarrier,
     ) -> None:
         config = context.config
         link = context.link
@@ -69,17 +74,22 @@ class NodeSubscriptions:
         self._exclusive = Exclusive(
             link, registry, writer, self._revoke, is_enabled=config.exclusive_subscriptions
         )
+        self.share_claims = ShareClaims(link, registry, writer)
         denied = DeniedFilters(config.denied_filters, config.denied_reason)
         self._floors = SubscriptionFloors(link, offsets)
-        self._transitions = Transitions(registry, writer, self._floors)
+        self._barrier = barrier
+        self._room = HistoryRoom(registry, context.counters)
+        self._transitions = Transitions(registry, writer, self._floors, barrier, self._room)
         self._packets = PacketHandler(
             self._queues,
             registry,
             writer,
             self._exclusive,
+            self.share_claims,
             denied,
             self._floors,
             self._transitions,
+            self._room,
             context.counters,
         )
         self._checker = SubscriptionChecker(link, connections, local, self._renew)
@@ -120,7 +130,11 @@ class NodeSubscriptions:
         """Remove subscriptions, and send UNSUBACK, or call `answer`, when their tombstones are durable."""
 
         def confirm(reasons: list[int]) -> None:
-            if not connection.is_fenced:
+            if connection.is_fenced:
+                return
+            if UNSUBSCRIBE_REFUSED in reasons and connection.core.version is not ProtocolVersion.V5:
+                connection.disconnect_soon(ReasonCode.QUOTA_EXCEEDED)  # its UNSUBACK could only mean success
+            else:
                 connection.core.confirm_unsubscribe(event.packet.packet_id, reasons)
                 connection.changed()
 
@@ -141,6 +155,7 @@ class NodeSubscriptions:
         if connection.permissions is None and connection.core.may_receive is None:
             done()
         else:
+            self._queues.then(connection, self._room.hurry(connection))
             self._for_held_filters(connection, revoke, done)
 
     def resume(self, connection: Connection, granted: Granted, done: Done) -> None:
@@ -166,8 +181,6 @@ class NodeSubscriptions:
             if unchanged and connection.core.state is not State.CLOSED:
                 self._compare(connection, unchanged, writes)
 
-        if granted.history is not None:
-            self._registry.retained.resume(connection, granted.history.values)
         pending = PendingWrites(partial(self._writer.when_written, connection.client_id, done))
         if granted.moved and stored and connection.is_persistent:
             self._note_move(connection, pending.add())
@@ -180,6 +193,7 @@ class NodeSubscriptions:
 
         Calls back when all its records are durable, so that none can follow those of the client's next connection.
         """
+        groups: list[str] = []
 
         def release(filters: Iterable[str], writes: PendingWrites) -> None:
             for filter in filters:
@@ -188,20 +202,28 @@ class NodeSubscriptions:
                 self._registry.remove(connection, filter)
                 if not is_persistent:
                     self._writer.delete(connection, filter, writes.expect())
-                elif is_group(filter) and not is_application_share(connection, filter):
-                    self._writer.put(connection, held.stored(filter), writes.expect(), online=False)
+                elif is_group(filter):
+                    groups.append(filter)
+                    if not is_application_share(connection, filter):
+                        self._writer.put(connection, held.stored(filter), writes.expect(), online=False)
+
+        def written() -> None:
+            self._writer.report_groups(connection, groups)
+            self._registry.shares.when_left(connection.client_id, done)
 
         self._registry.retained.left(connection)
         self._queues.abandon_acknowledgements(connection)
         self._queues.then(connection, partial(self.quota.forget, connection))
-        left = partial(self._registry.shares.when_left, connection.client_id, done)
+        self._queues.then(connection, partial(self._transitions.leave, connection))
+        self._queues.then(connection, partial(self._room.leave, connection))
         self._for_held_filters(
-            connection, release, partial(self._writer.when_written, connection.client_id, left)
+            connection, release, partial(self._writer.when_written, connection.client_id, written)
         )
 
     def stop(self) -> None:
         """Drop unfinished changes."""
         self._queues.stop()
+        self._barrier.stop()
         self._exclusive.stop()
         self._checker.stop()
 
@@ -257,6 +279,7 @@ class NodeSubscriptions:
             self._writer.put(connection, held.stored(filter))
 
     def _revoke(self, connection: Connection, filter: str) -> None:
+        self._queues.then(connection, self._room.hurry(connection))
         self._in_batches(connection, [filter], partial(self._packets.revoke, connection), lambda: None)
 
     def _for_held_filters(self, connection: Connection, apply: _Apply, done: Done) -> None:

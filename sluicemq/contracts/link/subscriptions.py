@@ -42,7 +42,7 @@ def checksum_of(value: bytes) -> int:
 
 
 class Holder(StrEnum):
-    """Who holds an exclusive filter."""
+    """Who holds an exclusive filter, or which kind of client a share group's name."""
 
     CLAIMANT = "claimant"
     OTHER = "other"
@@ -59,6 +59,19 @@ class CheckClaim(Query[ClaimChecked], frozen=True):
     """Sent once the claim's record is durable."""
 
     client_id: str
+    filter: str
+
+
+class CrowdChecked(Event, frozen=True):
+    """As of the end of the log."""
+
+    is_full: bool
+    """Whether further subscribers have to wait for the router's next table."""
+
+
+class CheckCrowd(Query[CrowdChecked], frozen=True):
+    """Whether the pending routes of a filter, without share prefix, leave room for more in a message's header."""
+
     filter: str
 
 

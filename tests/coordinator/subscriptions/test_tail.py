@@ -8,6 +8,7 @@ import pytest
 
 from coordinator.logs import Logs
 from coordinator.services import Services
+from coordinator.subscriptions.route_headers import RouteHeaders
 from coordinator.subscriptions.service import SubscriptionService
 from edge.gateway.link.replies import ask
 from sluicemq.contracts import subscription_record
@@ -56,10 +57,12 @@ class Setting:
     def enter(self, item: str) -> None:
         self.service._barrier.enter(lambda: self.released.put_nowait(item))
 
-    async def append(self, key: bytes, value: bytes | None, filter: str) -> None:
+    async def append(self, key: bytes, value: bytes | None, filter: str, headers=()) -> None:
         durable = asyncio.get_running_loop().create_future()
         partition = subscription_partition(filter, 2)
-        self.appender.append(self.topic, value, key, [], lambda *_: durable.set_result(None), partition)
+        self.appender.append(
+            self.topic, value, key, list(headers), lambda *_: durable.set_result(None), partition
+        )
         await durable
 
     async def subscribe(
@@ -95,7 +98,7 @@ async def test_an_item_waits_for_all_that_was_durable_before_it(setting: Setting
 
 async def test_system_messages_wait_for_the_event_loop_only_while_they_have_routes(setting: Setting) -> None:
     messages = [("$SYS/a", 1, 100)]
-    routes = setting.service.route_headers(lambda: False)
+    routes = RouteHeaders(setting.service.view(lambda: False), setting.pending, None)
     await setting.subscribe("c", "#", kind=DEVICE_KIND)
     await setting.service.load()
     setting.tail.start()
@@ -196,3 +199,16 @@ async def test_poison_records_are_counted_and_skipped(setting: Setting) -> None:
     await setting.caught_up()
     assert setting.pending.match("good", 0) == [RouteHit("good", "gw2")]
     assert setting.counters.poison_records == 4
+
+
+async def test_a_late_tombstone_is_known_by_its_header(setting: Setting) -> None:
+    setting.tail.start()
+    key, value = (
+        b"c\0t",
+        subscription_record.encode_value(SubscriptionRecord("c", "t", "gw1", 1, kind=DEVICE_KIND)),
+    )
+    await setting.append(key, value, "t", subscription_record.encode_headers(16_000))
+    await setting.append(key, None, "t", subscription_record.encode_headers(10_000))
+    await setting.caught_up()
+    await asyncio.sleep(0)
+    assert (setting.pending.match("t", 1), setting.contradicted) == ([RouteHit("t", "c", "device")], [key])

@@ -2,6 +2,7 @@
 
 from tests.chaos.verdict import Guarantee
 from tests.simulation.planted.fault import Edit, PlantedFault
+from tests.simulation.run import RECOVERY
 
 FAULTS = {
     "early-puback": PlantedFault(
@@ -34,6 +35,14 @@ FAULTS = {
         violates={Guarantee.ACKNOWLEDGEMENTS, Guarantee.NO_LOSS},
         needs=[{"kill_gateway"}, {"several_gateways"}, {"alternating_qos", "slow_readers", "backlogs"}],
         seed=125,
+    ),
+    "unsynced-topics": PlantedFault(
+        invariant="I1",
+        description="A single broker does not sync the cluster's topics, so a power cut takes their ends.",
+        edits=[Edit("sluicemq.kafka_io.topics:create_topics", "if replication == 1:", "if False:")],
+        violates={Guarantee.ACKNOWLEDGEMENTS, Guarantee.NO_LOSS, RECOVERY},
+        needs=[{"power_cut"}],
+        seed=28,
     ),
     "scattered-topic": PlantedFault(
         invariant="I3",
@@ -77,6 +86,34 @@ FAULTS = {
         violates={Guarantee.NO_LOSS, Guarantee.SUBSCRIPTIONS, Guarantee.BYSTANDERS},
         needs=[{"replace_router"}, {"rare_rollovers"}],
         seed=180,
+    ),
+    "room-without-fence": PlantedFault(
+        invariant="I2",
+        description="`RoutePruner` drops the routes that do not fit into a record, and stops no table that lacks them.",
+        edits=[
+            Edit(
+                "coordinator.publishing.route_pruner:RoutePruner.make_room",
+                "self.request(versions)",
+                "asyncio.get_running_loop().call_soon(self._prune, versions)",
+            )
+        ],
+        violates={Guarantee.NO_LOSS, Guarantee.SUBSCRIPTIONS, Guarantee.BYSTANDERS},
+        needs=[{"full_headers"}],
+        seed=199,
+    ),
+    "late-records": PlantedFault(
+        invariant="I2",
+        description="`SubscriptionState` takes a lost gateway's tombstone, so a client that has moved misses messages.",
+        edits=[
+            Edit(
+                "coordinator.subscriptions.state:SubscriptionState.apply",
+                "if stamp.precedes(",
+                "if False and stamp.precedes(",
+            )
+        ],
+        violates={Guarantee.NO_LOSS, Guarantee.SUBSCRIPTIONS},
+        needs=[{"late_writer"}, {"clean_sessions"}, {"frequent_rollovers"}],
+        seed=2060,
     ),
     "no-deduplication": PlantedFault(
         invariant="I4",

@@ -1,6 +1,7 @@
 """The job as a process between two real Kafka clusters, and the check of its topics."""
 
 import os
+import shutil
 import signal
 import time
 from collections import defaultdict
@@ -54,7 +55,8 @@ url = {{ file = "missing" }}
 @pytest.fixture
 def own(kafka, unique):
     topics = KafkaTopics(unique("t"))
-    broker, needed = Broker(kafka.bootstrap, topics), (topics.publishes, topics.inbox, topics.states)
+    broker = Broker(kafka.bootstrap, topics)
+    needed = (topics.publishes, topics.inbox, topics.states, topics.positions)
     broker.create(*(topic for topic in topics.shared(publish_partitions=3) if topic.name in needed))
     SettingsLog(kafka.bootstrap, topics).write_version()
     return broker
@@ -90,7 +92,8 @@ class Scenario:
 
     @contextmanager
     def job(self):
-        arguments = ["--file=i.toml", "--checkpoint=my positions", f"--kafka={self.own.bootstrap}"]
+        shutil.rmtree(self.folder / "my checkpoints", ignore_errors=True)  # as on another machine
+        arguments = ["--file=i.toml", "--checkpoint=my checkpoints", f"--kafka={self.own.bootstrap}"]
         arguments.append(f"--topic-prefix={self.own.topics.prefix}")
         with sink_process("sinks.integrations.job", arguments, self.folder, {}) as process:
             assert any(line.startswith(STARTED) for line in process.stdout), self.log()

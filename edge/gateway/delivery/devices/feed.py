@@ -4,7 +4,6 @@ Nothing is queued in the MQTT core: a message stays in the buffer until the wind
 packet id is free.
 """
 
-import math
 from collections.abc import Callable, Collection
 from itertools import islice
 
@@ -14,6 +13,7 @@ from edge.gateway.delivery.large_writes import claim_for
 from edge.gateway.delivery.requeuing import Requeuing
 from edge.gateway.delivery.sender import Earlier, Sender
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
+from edge.mqtt.states import State
 from sluicemq.contracts.persisted_record import Message
 
 
@@ -42,7 +42,7 @@ class Feed:
         self._releases = buffer.releases
         self._requeuing = buffer.ahead.requeuing = requeuing
         requeuing.sent = self._sent_before
-        requeuing.uncertain_end = math.inf if sent is None else 0
+        requeuing.is_sent_unknown = sent is None
 
     @property
     def is_sent_partial(self) -> bool:
@@ -56,7 +56,6 @@ class Feed:
         unsent = self._buffer.unsent
         if backlog is None:
             return
-        self._requeuing.uncertain_end = min(self._requeuing.uncertain_end, backlog.end)
         self._requeuing.sweep(unsent)
         releases = len(self._releases)
         while self._releases and sender.can_release(self._releases[0]):
@@ -65,6 +64,8 @@ class Feed:
         ahead = self._buffer.ahead
         queued = len(unsent)
         while unsent and not self._releases and sender.can_send(unsent[0].offset, unsent[0]):
+            if unsent[0].is_copy and not sender.copies.is_decided(unsent, self._pump_if_open):
+                break
             if not sender.can_write(claim_for(unsent[0])):
                 break
             message = unsent.popleft()
@@ -79,6 +80,8 @@ class Feed:
                     earlier = Earlier.PROBABLY_SENT
             if not sender.send(message, earlier):
                 self._drop(message)
+        if unsent and unsent[0].is_shared:
+            sender.announcements.announce(unsent)
         if sender.is_waiting:
             self._acknowledgements.hurry()
         has_sent = len(unsent) < queued
@@ -88,6 +91,10 @@ class Feed:
         if has_sent or len(self._releases) < releases or self._connection.has_initial_messages:
             self._connection.changed()
 
+    def _pump_if_open(self) -> None:
+        if self._connection.core.state is not State.CLOSED:
+            self.pump()
+
     def progress(self, end: int = 0) -> int | None:
         """The offset that it has reached; None once the backlog and all messages before `end` are sent."""
         buffer = self._buffer
@@ -95,6 +102,14 @@ class Feed:
             return -1
         offset = buffer.unsent[0].offset if buffer.unsent else buffer.complete
         return offset if offset < max(end, buffer.backlog.last_offset + 1) else None
+
+    def has_sent(self, end: int) -> bool:
+        """Whether its backlog and all messages before `end` are sent or dropped."""
+        return self.progress(end) is None
+
+    def refresh(self) -> None:
+        """Have `has_sent` advance although the client gets no message."""
+        self._buffer.refresh()
 
     def unacknowledged(self) -> list[int] | None:
         """The offsets that this or an earlier connection has sent; None if nothing new is known."""

@@ -7,9 +7,12 @@ from types import SimpleNamespace
 
 from confluent_kafka import KafkaError
 
+from coordinator.publishing.decision import PublishDecision
 from coordinator.publishing.delayed_publisher import DelayedPublisher
 from coordinator.publishing.delayed_quota import DelayedQuota
+from coordinator.publishing.hooked_retention import HookedRetention
 from coordinator.publishing.publisher import Publisher
+from coordinator.publishing.route_pruner import RoutePruner
 from coordinator.retained.quota import RetainedQuota
 from coordinator.subscriptions.pending_routes import PendingRoutes
 from edge.gateway.limits.rate import Rate
@@ -23,6 +26,7 @@ from sluicemq.contracts.retained_view import RetainedView
 from sluicemq.formats.headers import Headers
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 from sluicemq.identity.rules import Permissions
+from sluicemq.kafka_config.timeouts import RoundTrip
 from sluicemq.telemetry.counters import Counters
 from tests.links import FakeLink
 
@@ -165,21 +169,23 @@ class Setting:
         context = SimpleNamespace(
             topics=SimpleNamespace(publishes="publishes", delayed="delayed"),
             publish_appender=self.kafka,
+            round_trip=RoundTrip(10),
             partitioner=TopicPartitioner(DEFAULT_RULES, 3),
         )
         return Publisher(
             context,
             self._barrier,
             self.routes,
-            lambda: ("subscriptions-read", b"5,6"),
-            self.retained,
-            DelayedPublisher(context.partitioner, self.quota),
+            RoutePruner("publishes", 3, self.kafka, self.routes).make_room,
+            PublishDecision(
+                DelayedPublisher(context.partitioner, self.quota), HookedRetention(context, self.retained)
+            ),
             SimpleNamespace(superseded=(), write=lambda _, *write: self.fenced.append(write)),
         )
 
     def _barrier(self, release):
         self._release = release
-        return SimpleNamespace(enter=lambda message, *_: self.waiting.append(message))
+        return SimpleNamespace(asked_at=float("inf"), enter=lambda message, *_: self.waiting.append(message))
 
     def _send(self, _client_id, event, done):
         self.events.append(event)

@@ -64,20 +64,20 @@ class FakeGateway:
         self.local, self.deduplication = CountingSubscriptions(), DeduplicationOffsets()
         self.coordinator, self.state = FakeCoordinator(), SubscriptionState(Counters())
         services = self.coordinator.services
-        SubscriptionRequests(services, None, self.state, lambda callback: callback())
+        SubscriptionRequests(services, None, self.state, lambda callback: callback(), lambda: None)
         services.on_query(PrepareShare, self.prepare)
         services.on_query(GetPublishEnds, lambda _, __, answer: answer(PublishEnds((0,))))
         link = FakeLink(services)
         link.append = self.append
         retained = RetainedDelivery(link, self.local, Counters(), list, self.deduplication.published)
         parts = self.local, self.deduplication, Connections(), self, Mock(), retained
-        self.subscribing = NodeSubscriptions(edge_context(link, exclusive=True), *parts)
+        self.subscribing = NodeSubscriptions(edge_context(link, exclusive=True), *parts, Mock())
 
     def prepare(self, _peer, query, answer):
         self.lookups.append(query.group)
         answer(SharePrepared(ShareRejection.NO_TOPIC))
 
-    def append(self, _log, key, value, done, **_):
+    def append(self, _log, key, value, _headers, done, **_):
         def written(result):
             change = self.stored.discard if value is None else self.stored.add
             change(subscription_record.decode_key(key)[1])

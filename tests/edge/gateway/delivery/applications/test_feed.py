@@ -3,16 +3,19 @@
 import asyncio
 import random
 from collections.abc import Callable, Collection
+from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
 from confluent_kafka import Message as KafkaMessage
 
 from edge.gateway.connections.connection import Connection
+from edge.gateway.delivery.announcements import Announcements
 from edge.gateway.delivery.applications import feed as feeds
 from edge.gateway.delivery.applications import progress_reporter
 from edge.gateway.delivery.applications.feed import ApplicationFeed, Bounds, Start
 from edge.gateway.delivery.applications.progress_reporter import ProgressReporter
+from edge.gateway.delivery.copy_checks import CopyChecks
 from edge.gateway.delivery.read_ahead import DeliveryMemory
 from edge.gateway.delivery.sender import Sender
 from edge.gateway.matching.local import Subscription
@@ -51,11 +54,25 @@ class Setting:
         self.has_told = asyncio.Event()
         self.held: list[bool] = []
         self.rewound, self.jumps = [], []
+        self.checks = []
+        copies = CopyChecks(SimpleNamespace(ask=lambda *asked: self.checks.append(asked)), self.client.id)
         memory = memory or DeliveryMemory(1 << 30, self.counters)
         connection = cast(Connection, self.client)
         self.progress_reporter = ProgressReporter(self._notify)
+        announcements = Announcements(connection, self.client, self.client.find)
+        sender = Sender(
+            connection,
+            "app",
+            self.counters,
+            self.client.find,
+            memory.writes,
+            memory.decoder,
+            copies,
+            announcements,
+        )
         self.feed = ApplicationFeed(
-            Sender(connection, "app", self.counters, self.client.find, memory.writes, memory.decoder), "connection",
+            sender,
+            "connection",
             Start(progress or Progress(0), replay_end, sent), bounds or Bounds(100, 1 << 20), self.counters,
             self.deduplication.see, self.progress_reporter, self.held.append, self.rewound.append, memory.read_ahead,
             self.client.requeuing, self.jumps.append,
@@ -250,7 +267,7 @@ async def test_a_later_subscription_changes_nothing_about_what_was_sent() -> Non
     assert here.deduplication.floors() == (1,)
     here.client.subscriptions["+"] = Subscription(2, floors=here.deduplication.floors())
     here.take(2, qos=2)
-    assert [packet.qos for packet in here.client.packets() if isinstance(packet, Publish)] == [2, 1, 2]
+    assert [packet.qos for packet in here.client.packets() if isinstance(packet, Publish)] == [1, 1, 2]
     again = Setting(sent=(1,))
     again.client.subscriptions = here.client.subscriptions
     again.take(1, 2, qos=2)
